@@ -193,7 +193,7 @@ export function memcachedCache(
       ),
   }
   const open = (): CacheStore => ({
-    ...cacheStore(engine, runtime.timers, outages),
+    ...cacheStore(engine, runtime, outages),
     changes: completeChanges,
   })
   return serverOf ? withReadsByServer(open, (key) => serverOf(itemKey(key))) : open()

@@ -14,6 +14,7 @@ import type { Runtime } from '../../core/runtime/runtime.ts'
 import { noteMissingSnapshotCheck } from '../../core/runtime/text/snapshot-check.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { requireFits } from './packets.ts'
+import { createPolls, type Polls } from './polls.ts'
 import { procedureName } from './schema.ts'
 import {
   type CheckedConnections,
@@ -31,7 +32,7 @@ import {
   serverKindOf,
 } from './server/preflight.ts'
 import { createSizedBatch, type SizedBatch } from './server/sized-batches.ts'
-import type { ServerKind } from './sql.ts'
+import { type ServerKind, withMysqlCollation } from './sql.ts'
 
 export { toMysqlError } from './server/errors.ts'
 export type { Mysql2Pool, Mysql2PoolConnection } from './server/mysql2.ts'
@@ -65,7 +66,7 @@ export interface MysqlStatements {
   call(procedure: string, values: readonly MysqlValue[]): Promise<readonly (readonly unknown[])[]>
 }
 
-export interface MysqlConnection extends MysqlStatements {
+export interface MysqlConnection extends MysqlStatements, Polls {
   readonly product: Product
   /** For heartbeats and acknowledgements: they have a reserved connection, and go before other statements. */
   readonly urgent: MysqlStatements
@@ -185,8 +186,12 @@ export function createMysqlConnection(
     }
   }
 
+  const statements = createStatements(false)
   return {
-    ...createStatements(false),
+    ...statements,
+    ...createPolls(runtime.timers, async (text, values) =>
+      statements.query((await ensureReady()) === 'mysql' ? withMysqlCollation(text) : text, values),
+    ),
     urgent: createStatements(true),
     product,
     connections,

@@ -121,7 +121,7 @@ export function createMysql2Driver(
         ?.then(() => moveGuard.open(database))
         .catch(() => undefined)
       const leases = mysqlLeases(connection, { runtime, namespace })
-      const records = mysqlRecords(connection, { timers, namespace })
+      const records = mysqlRecords(connection, { runtime, namespace })
       const queues = mysqlQueues(connection, { runtime, namespace })
       const logs = mysqlLogs(connection, { runtime, namespace })
       const jobs = mysqlJobs(connection, database, context)

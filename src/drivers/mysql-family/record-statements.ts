@@ -1,6 +1,7 @@
 /**
  * The queries for records in MySQL and MariaDB. `routines/records.sql` has the procedures.
  */
+import type { Poll } from './polls.ts'
 import { nowUs, varchar } from './sql.ts'
 
 const isLive = `value is not null and (expires is null or expires > ${nowUs})`
@@ -30,5 +31,8 @@ export const listDueStatement: string = `select name, value, cast(version as cha
   from holdfast_record force index (holdfast_record_due)
   where space = ? and due is not null and instr(name, ?) = 1 and ${isLive} order by due limit ?`
 
-export const lastWakeStatement =
-  'select cast(max(woke) as char) as woke from holdfast_record where space = ?'
+export const lastWakePoll: Poll = {
+  columns: `wanted ${varchar(210)} path '$[1]'`,
+  answer: `(select woke from holdfast_record force index (holdfast_record_woke)
+    where space = k.wanted order by space desc, woke desc limit 1)`,
+}

@@ -10,7 +10,7 @@ import type {
   StoredRecord,
   Taken,
 } from '../../core/ports/record-store.ts'
-import type { Timers } from '../../core/runtime/clock.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { polledChanges } from '../shared/polling/polled-changes.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'
@@ -19,7 +19,7 @@ import { batchedRecords } from '../shared/records/batched-records.ts'
 import type { MysqlConnection } from './client.ts'
 import { mysqlEntries } from './entries.ts'
 import { batchSizeMax, mysqlRecordBatches } from './record-batches.ts'
-import { lastWakeStatement, listDueStatement, listStatement } from './record-statements.ts'
+import { lastWakePoll, listDueStatement, listStatement } from './record-statements.ts'
 
 const capabilities: RecordCapabilities = {
   valueMaxBytes: 4_000_000,
@@ -35,7 +35,7 @@ const capabilities: RecordCapabilities = {
 
 export interface MysqlRecordsOptions {
   readonly namespace: string
-  readonly timers: Timers
+  readonly runtime: Runtime
 }
 
 interface Row {
@@ -47,16 +47,14 @@ interface Row {
 /** The database must have the tables and procedures of records: see `schema.ts`. */
 export function mysqlRecords(
   connection: MysqlConnection,
-  { namespace, timers }: MysqlRecordsOptions,
+  { namespace, runtime }: MysqlRecordsOptions,
 ): RecordStore & { close(): void } {
+  const { timers } = runtime
   const scope = (space: string): string => scopeOf(namespace, space)
   const changes = polledChanges(
-    timers,
+    runtime,
     connection.outages(`polling for changed records in ${connection.product}`),
-    async (topic) => {
-      const [row] = await connection.query<{ woke: string | null }>(lastWakeStatement, [topic])
-      return row?.woke ?? null
-    },
+    async (topic) => (await connection.poll(lastWakePoll, topic))[0] ?? null,
   )
   const scheduleSweep = recordSweeps(
     timers,

@@ -54,7 +54,9 @@ export const closeStatement: string = `with gone as (delete from holdfast_regist
   select ${notify} from gone`
 
 /** $2 prefix. */
-export const entriesStatement: string = `select e.key, e.value, e.incarnation::text as incarnation
-  from holdfast_registry_entry e join holdfast_registry_session s using (registry, incarnation)
-  where e.registry = $1 and e.key >= $2 and starts_with(e.key, $2) and s.ends > clock_timestamp()
-  limit 10000`
+export const entriesStatement: string = `select asked.place::int as place, listed.*
+  from unnest($2::text[]) with ordinality as asked (prefix, place), lateral (
+    select e.key, e.value, e.incarnation::text as incarnation
+    from holdfast_registry_entry e join holdfast_registry_session s using (registry, incarnation)
+    where e.registry = $1 and e.key >= asked.prefix and starts_with(e.key, asked.prefix) and s.ends > clock_timestamp()
+    limit 10000) listed`

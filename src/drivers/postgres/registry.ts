@@ -1,7 +1,8 @@
 /**
  * `Registry` on Postgres. Each call is one statement, and watchers are notified of changes.
  */
-import type { Registry, RegistryCapabilities } from '../../core/ports/registry.ts'
+import type { Registry, RegistryCapabilities, RegistryEntry } from '../../core/ports/registry.ts'
+import { createPollBatcher } from '../../core/primitives/calls/shared-polls.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { scopeOf } from '../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../shared/registry-store.ts'
@@ -38,6 +39,14 @@ export function postgresRegistry(
 ): Registry {
   const registry = scopeOf(namespace, '')
 
+  async function listAll(prefixes: readonly string[]): Promise<RegistryEntry[][]> {
+    const lists = prefixes.map((): RegistryEntry[] => [])
+    const rows = await connection.query<EntryRow>(entriesStatement, [registry, prefixes])
+    for (const { place, key, value, incarnation } of rows)
+      lists[place - 1]?.push({ key, value, incarnation: BigInt(incarnation) })
+    return lists
+  }
+
   const engine: RegistryEngine = {
     async open(ttlMs, owner) {
       const values = [registry, owner, ttlMs]
@@ -63,12 +72,8 @@ export function postgresRegistry(
     async close(session) {
       await connection.query(closeStatement, [registry, `${session}`])
     },
-    async list(prefix) {
-      const rows = await connection.query<EntryRow>(entriesStatement, [registry, prefix])
-      return rows.map(({ key, value, incarnation }) => {
-        return { key, value, incarnation: BigInt(incarnation) }
-      })
-    },
+    list: async (prefix) => (await listAll([prefix]))[0] as RegistryEntry[],
+    poll: createPollBatcher(runtime.timers, listAll),
     subscribe: (onChange) =>
       subscribeWithRetry(runtime.timers, onChange, (notify) => {
         const message = (text: string): void => {
@@ -81,6 +86,7 @@ export function postgresRegistry(
 }
 
 interface EntryRow {
+  readonly place: number
   readonly key: string
   readonly value: string
   readonly incarnation: string

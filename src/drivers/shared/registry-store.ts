@@ -22,6 +22,8 @@ export interface RegistryEngine {
   deregister(session: bigint, key: string): Promise<boolean>
   close(session: bigint): Promise<void>
   list(prefix: string): Promise<readonly RegistryEntry[]>
+  /** Like `list`, in one round trip with the polls of other prefixes. It may wait a few milliseconds for them. */
+  poll?(prefix: string): Promise<readonly RegistryEntry[]>
   /**
    * Notifications can be lost.
    * @returns a function that unsubscribes.
@@ -37,10 +39,10 @@ export function createRegistry(
   pollEveryMs: number,
   outages: Outages = unreported,
 ): Registry {
-  async function list(prefix: string): Promise<readonly RegistryEntry[]> {
+  async function list(prefix: string, read = engine.list): Promise<readonly RegistryEntry[]> {
     requireLength('prefix', prefix, 512)
     requireNoNul('prefix', prefix)
-    return engine.list(prefix)
+    return read(prefix)
   }
   return {
     capabilities,
@@ -62,15 +64,16 @@ export function createRegistry(
         },
       )
     },
-    list,
+    list: (prefix) => list(prefix),
     watch(prefix, signal, silentAfterMs) {
       requireLength('prefix', prefix, 512)
-      const poll = (): Promise<readonly RegistryEntry[]> => list(prefix)
+      const poll = (): Promise<readonly RegistryEntry[]> => list(prefix, engine.poll)
       const { subscribe } = engine
       return watchRegistry(runtime, {
         poll,
         subscribe,
         everyMs: pollEveryMs,
+        isShared: engine.poll !== undefined,
         signal,
         silentAfterMs,
       })

@@ -4,6 +4,7 @@
  */
 import { outcomeOf } from '../../core/errors/errors.ts'
 import type { RegistryEntry, RegistryNews } from '../../core/ports/registry.ts'
+import { alignedDelayMs } from '../../core/primitives/calls/shared-polls.ts'
 import { withJitterMs } from '../../core/runtime/backoff.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
 import { onAbort } from '../../core/runtime/lifecycle/shared-signal.ts'
@@ -18,6 +19,8 @@ export interface RegistryWatchOptions {
   subscribe(changed: () => void): () => void
   /** The poll interval. It is needed because sessions expire without a notification. */
   readonly everyMs: number
+  /** Whether polls that begin together share a round trip. */
+  readonly isShared?: boolean
   readonly signal: AbortSignal
   /** Caps `everyMs`. A poll that takes longer is reported as `silence`, and goes on. */
   readonly silentAfterMs?: number | undefined
@@ -26,11 +29,16 @@ export interface RegistryWatchOptions {
 const retryMs = 200
 
 export async function* watchRegistry(
-  { random, timers }: Pick<Runtime, 'random' | 'timers'>,
-  { poll, subscribe, everyMs, signal, silentAfterMs }: RegistryWatchOptions,
+  { clock, random, timers }: Pick<Runtime, 'clock' | 'random' | 'timers'>,
+  { poll, subscribe, everyMs, isShared, signal, silentAfterMs }: RegistryWatchOptions,
 ): AsyncGenerator<RegistryNews> {
   const changed = notifier(timers)
   const stop = subscribe(changed.notify)
+  const intervalMs = Math.min(everyMs, silentAfterMs ?? everyMs)
+  const untilPollMs = (): number =>
+    isShared
+      ? alignedDelayMs(clock.monotonicMs(), intervalMs)
+      : withJitterMs(intervalMs, 0.2, random, 'registry-watch')
   let previous: ReadonlyMap<string, RegistryEntry> | undefined
   let isUnreachable = false
   try {
@@ -54,9 +62,7 @@ export async function* watchRegistry(
         previous = new Map(entries.map((entry) => [entry.key, entry]))
         if (update) yield update
       }
-      const timeoutMs = isUnreachable
-        ? retryMs
-        : withJitterMs(Math.min(everyMs, silentAfterMs ?? everyMs), 0.2, random, 'registry-watch')
+      const timeoutMs = isUnreachable ? retryMs : untilPollMs()
       await changed.wait({ timeoutMs, signal, background: true })
     }
   } finally {

@@ -7,7 +7,8 @@
 import type { Timer } from '../../core/runtime/clock.ts'
 import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
-import { type Batch, createChangeLog, lastBatchSql, lastSeqSql } from './change-log.ts'
+import { type Batch, createChangeLog } from './change-log.ts'
+import { followerRows } from './follower-rows.ts'
 import { isLagging, queueBatches } from './lag.ts'
 import type { TableState } from './monitor.ts'
 import type { FollowedTable } from './triggers/install.ts'
@@ -50,15 +51,23 @@ const catchUpMs = 2_000
 /** No batch follows it, so the follower gets a reset. */
 const beforeLog = -1
 
+/** At most `everyMs` later, and aligned to the clock, so that the followers of a process poll together. */
+function nextPollMs(nowMs: number, everyMs: number): number {
+  const alignmentMs = Math.min(everyMs, 1_000)
+  return Math.floor((nowMs + everyMs) / alignmentMs) * alignmentMs
+}
+
 export async function startFollower(
-  { node, queries, feed, options, state }: FollowedTable & { readonly state: TableState },
+  table: FollowedTable & { readonly state: TableState },
   { name, start, stopping, hasTimeLimit, apply, onLag }: Follower,
 ): Promise<Following> {
+  const { node, queries, feed, options, state } = table
   const { clock, timers, random } = node.runtime
   const { read, write, time, ago } = queries
   const { everyMs = queries.dialect === 'postgres' ? 40 : 200 } = options
   const newId = (): string => random.id('table-changes')
   const log = createChangeLog(queries, feed.id, newId)
+  const readRow = followerRows(table)
   const holder = newId()
   const outage = trackOutage(node, {
     task: `table changes "${feed.name}" for ${name}`,
@@ -108,25 +117,17 @@ export async function startFollower(
   }
 
   async function claim(): Promise<boolean> {
-    const isFree = `holder IN ('', ?) OR at NOT BETWEEN ${time} AND ${time}`
-    const values = [holder, ago(claimMs), ago(-claimMs)]
     if (!isHolder) {
-      const [row] = await read(
-        `SELECT batch, CASE WHEN ${isFree} THEN 1 ELSE 0 END AS free, ${lastBatchSql} AS head, ${lastSeqSql} AS waiting
-        FROM holdfast_change_follower WHERE feed = ? AND name = ?`,
-        ...values,
-        feed.id,
-        feed.id,
-        feed.id,
-        name,
-      )
-      if (Number(row?.batch) !== stuckAt) stuckAt = undefined
+      const row = await readRow({ feed: feed.id, name })
+      if (row?.applied !== stuckAt) stuckAt = undefined
       if (row === undefined) await register(beforeLog)
-      else if (!Number(row.free)) {
-        await checkLag(Number(row.batch), Number(row.head), row.waiting !== null)
+      else if (!['', holder].includes(row.holder) && Math.abs(row.ageMs) <= claimMs) {
+        await checkLag(row.applied, row.head, row.hasRows)
         return false
       }
     }
+    const isFree = `holder IN ('', ?) OR at NOT BETWEEN ${time} AND ${time}`
+    const values = [holder, ago(claimMs), ago(-claimMs)]
     return update(`holder = ?, at = ${time}`, isFree, holder, ago(0), ...values)
   }
   async function release(): Promise<void> {
@@ -148,26 +149,19 @@ export async function startFollower(
 
   /** Applies at most one batch. @returns whether more are waiting. */
   async function poll(): Promise<boolean> {
-    const [row] = await read(
-      `SELECT batch, ${lastBatchSql} AS head, ${lastSeqSql} AS waiting
-      FROM holdfast_change_follower WHERE feed = ? AND name = ?`,
-      feed.id,
-      feed.id,
-      feed.id,
-      name,
-    )
+    const row = await readRow({ feed: feed.id, name })
     if (row === undefined) return false
-    const [applied, head] = [Number(row.batch), Number(row.head)]
+    const { applied, head, hasRows } = row
     stuckAt = undefined
-    const hasQueue = await checkLag(applied, head, row.waiting !== null)
+    const hasQueue = await checkLag(applied, head, hasRows)
     if (shouldSkip(applied, hasQueue)) {
       // The stored cursor makes every process read the source, and whichever holds the claim later applies the reset.
       if (applied !== beforeLog && (await update('batch = ?', 'batch = ?', beforeLog, applied)))
         node.observer.event('tableChangesSkipped', { name: feed.name, follower: name })
-      if (row.waiting !== null) await log.append(head)
+      if (hasRows) await log.append(head)
       return hasQueue
     }
-    if (applied === head && row.waiting === null) return false
+    if (applied === head && !hasRows) return false
     const batch: Batch | undefined =
       applied === head
         ? await log.append(head)
@@ -177,7 +171,7 @@ export async function startFollower(
             changes: [{ kind: 'reset' }],
           })
     // Another follower may just have appended those rows.
-    if (batch === undefined) return row.waiting !== null
+    if (batch === undefined) return hasRows
     stuckAt = applied
     await (hasTimeLimit ? keepClaimDuring(apply(batch)) : apply(batch))
     stuckAt = undefined
@@ -194,8 +188,8 @@ export async function startFollower(
       isHolder = await claim()
       due.renewal = nowMs + renewMs
     }
-    if (!isHolder) return standbyMs
-    if (nowMs >= due.poll && !(await poll())) due.poll = nowMs + everyMs
+    if (!isHolder) return Math.ceil(nextPollMs(nowMs, standbyMs) - clock.monotonicMs())
+    if (nowMs >= due.poll && !(await poll())) due.poll = nextPollMs(nowMs, everyMs)
     if (nowMs >= due.trim) {
       due.trim = nowMs + trimEveryMs
       await log.trim()

@@ -44,5 +44,5 @@ export function remoteCache(
   ])
   // A value must fit into one message of the link.
   const limited = { ...capabilities, valueMaxBytes: 524_288 }
-  return cacheStore({ ...Object.fromEntries(calls), capabilities: limited }, runtime.timers)
+  return cacheStore({ ...Object.fromEntries(calls), capabilities: limited }, runtime)
 }

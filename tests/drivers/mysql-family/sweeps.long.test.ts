@@ -56,7 +56,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
 
   it('G-11: removes records that have ended for an hour, and ids that may be forgotten', async () => {
     const { pool, connection, column } = open()
-    const records = mysqlRecords(connection, { namespace: 'sweep', timers })
+    const records = mysqlRecords(connection, { namespace: 'sweep', runtime })
     const creation = { space: 's', value: '1', expected: 'absent' } as const
     await records.put({ ...creation, key: 'kept' })
     await records.put({ ...creation, key: 'later', expiresInMs: 14_400_000 })
@@ -80,7 +80,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
     const { pool, connection } = open()
     await pool.query('set global transaction isolation level serializable')
     const strict = open({ connectionLimit: 8 })
-    const records = mysqlRecords(strict.connection, { namespace: 'strict', timers })
+    const records = mysqlRecords(strict.connection, { namespace: 'strict', runtime })
     const keys = Array.from({ length: 200 }, (_, index) => `k${index % 20}`)
     await Promise.all(keys.map((key) => records.add('s', key, { by: 1 })))
     expect((await records.get('s', 'k7'))?.value).toBe('10')

@@ -37,7 +37,7 @@ const test = (name, body, { hasServers = false, lackedChanges = false } = {}) =>
         release: real.release,
         clear: real.clear,
       }
-      const open = async () => ({ cache: cacheStore(engine, runtime.timers), async close() {} })
+      const open = async () => ({ cache: cacheStore(engine, runtime), async close() {} })
       const [source, events] = [{ row: 1, loads: 0 }, []]
       async function load(key, { addTags }) {
         const { row } = source

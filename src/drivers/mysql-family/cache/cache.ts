@@ -28,6 +28,7 @@ import {
 import { type CacheEngine, type CacheKey, cacheStore } from '../../shared/cache/cache-store.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'
+import type { Poll } from '../polls.ts'
 import { mysqlSchemas } from '../schema.ts'
 import { longText, nowUs, varchar, withMysqlCollation } from '../sql.ts'
 
@@ -71,6 +72,10 @@ const fillStatement = `update holdfast_cache set value = ?, ends = ${nowMs} + ?,
 where space = ? and name = ? and token = ?`
 const changesStatement = `select s.place, c.changed from holdfast_cache_space s
 left join holdfast_cache_change c on c.space = s.space and c.place > cast(? as signed) where s.space = ?`
+const positionPoll: Poll = {
+  columns: `wanted ${varchar(210)} path '$[1]'`,
+  answer: '(select place from holdfast_cache_space where space = k.wanted)',
+}
 const keysAfterStatement = `select name from holdfast_cache where space = ? and name > ? order by name limit ${deletesMax}`
 const surplusStatement = `select name from holdfast_cache where space = ? and ends > 0 and (instr(name, ?) = 1) = ?
 order by ends desc limit ${surplusMax} offset ?`
@@ -201,6 +206,7 @@ export function mysqlCache(
       countInserts(changes.filter(({ put }) => put).length)
       return write(space, changes, 1)
     }),
+    pollPosition: async (space) => (await connection.poll(positionPoll, scope(space)))[0],
     async changes(space, after) {
       const rows = await query(changesStatement, after ?? null, scope(space))
       if (rows.length === 0) {
@@ -219,7 +225,11 @@ export function mysqlCache(
     },
   }
   const { queueProgress } = connection.connections
-  return { ...cacheStore(engine, timers, connection.outages), prepare: ensureTables, queueProgress }
+  return {
+    ...cacheStore(engine, context.runtime, connection.outages),
+    prepare: ensureTables,
+    queueProgress,
+  }
 }
 
 function afterWrite(error: unknown): never {

@@ -28,6 +28,7 @@ import { mysqlJobAdmin } from './admin.ts'
 import { callProcedure } from './call-procedure.ts'
 import { countStatuses } from './counts.ts'
 import { exchangeBatch } from './exchange.ts'
+import { IdleNames } from './idle-names.ts'
 import { type ListSource, listJobs } from './list.ts'
 import { mysqlJobSearch } from './search.ts'
 import {
@@ -75,7 +76,12 @@ export function mysqlJobs(
   )
   const kinds = new Map<string, JobKind>()
   const watchers = topicSubscribers()
-  const notify = (name: string, kind: JobHint): void => watchers.notify(`${kind}:${name}`)
+  const idleNames = new IdleNames(connection.poll, scope)
+
+  function notify(name: string, kind: JobHint): void {
+    idleNames.markBusy(name)
+    watchers.notify(`${kind}:${name}`)
+  }
 
   async function declare(name: string, kind: JobKind, paused: number | null): Promise<JobKind> {
     await ensureTables()
@@ -152,6 +158,12 @@ export function mysqlJobs(
     },
   }
 
+  const exchange: JobBatchStore['exchange'] = (requests, options) => {
+    const send = (busy: typeof requests) => batch.exchange(busy, options)
+    const isSweepDue = exchangeContext.sweep.dueAtMs <= runtime.clock.monotonicMs()
+    return isSweepDue ? send(requests) : idleNames.exchange(requests, send)
+  }
+
   return {
     pollMs: 250,
     declare: (name, kind) => declare(name, kind, null),
@@ -168,7 +180,7 @@ export function mysqlJobs(
     async pauseFor(name, forMs) {
       await connection.query(extendPauseSql(`${nowMs} + ?`), [scope(name), forMs])
     },
-    ...withSingleName(batch),
+    ...withSingleName({ ...batch, exchange }),
     database,
     addIn: (name, job, _, onWritten) =>
       addInTransaction({

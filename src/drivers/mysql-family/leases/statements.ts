@@ -1,6 +1,7 @@
 /**
  * The queries for leases in MySQL and MariaDB. None takes a lock. `../routines/leases.sql` has the procedures.
  */
+import type { Poll } from '../polls.ts'
 import { nowUs, varchar } from '../sql.ts'
 
 /** The number of names in one page of a listing or a sweep. */
@@ -22,13 +23,14 @@ export const listStatement: string = `select distinct name from holdfast_lease_h
 export const waitersStatement: string = `select holder, cast((${nowUs} - since) / 1000 as double) as ms
   from holdfast_lease_waiter where name = ? and ends > ${nowUs} order by since`
 
-/** Argument: a JSON array of names with attempts. A waiter that is missing or overdue has no row. */
-export const positionsStatement: string = `select k.n, w.capacity,
+/** The capacity of a waiter, how many are ahead, and how much is taken. A waiter that is missing or overdue has no answer. */
+export const positionPoll: Poll = {
+  columns: `name ${varchar(620)} path '$[1]', attempt varchar(64) character set ascii collate ascii_bin path '$[2]'`,
+  answer: `json_array(w.capacity,
     (select count(*) from holdfast_lease_waiter a force index (primary) where a.name = w.name and a.since < w.since
-      and a.ends > ${nowUs} and least(a.capacity, w.capacity) < ${readerCapacity}) as ahead,
+      and a.ends > ${nowUs} and least(a.capacity, w.capacity) < ${readerCapacity}),
     (select if(count(*) >= min(h.capacity), ${readerCapacity}, count(*)) from holdfast_lease_holder h force index (primary)
-      where h.name = w.name and h.ends > ${nowUs}) as taken
-  from json_table(?, '$[*]' columns (n for ordinality, name ${varchar(620)} path '$[0]',
-    attempt varchar(64) character set ascii collate ascii_bin path '$[1]')) as k
-  straight_join holdfast_lease_waiter w force index (primary) on w.name = k.name and w.attempt = k.attempt
-  where w.ends > ${nowUs}`
+      where h.name = w.name and h.ends > ${nowUs}))`,
+  joins: `straight_join holdfast_lease_waiter w force index (primary) on w.name = k.name and w.attempt = k.attempt
+    where w.ends > ${nowUs}`,
+}

@@ -5,17 +5,17 @@
  * briefly, and a long wait costs little.
  */
 import type { PlaceInLine } from '../../../core/ports/lease-store.ts'
+import { alignedDelayMs } from '../../../core/primitives/calls/shared-polls.ts'
 import type { Timer } from '../../../core/runtime/clock.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { MysqlConnection } from '../client.ts'
-import { serverKindOf } from '../server/preflight.ts'
-import { withMysqlCollation } from '../sql.ts'
-import { positionsStatement } from './statements.ts'
+import type { PollAnswers } from '../polls.ts'
+import { positionPoll } from './statements.ts'
 
 /** The shortest interval for the head of a queue. Each waiter ahead adds as much. */
 const intervalMsMin = 2
-/** Well below `turnMs`, so that a live waiter does not miss its turn. */
-const intervalMsMax = 200
+/** That of the other ports, whose statement a long wait shares. Well below `turnMs`, so that a live waiter does not miss its turn. */
+const intervalMsMax = 250
 const waitsPerPollMax = 500
 
 export interface WaiterPolls {
@@ -39,12 +39,19 @@ interface Wait {
   dueAtMs: number
 }
 
-interface PositionRow {
-  readonly n: number
+interface Position {
   readonly capacity: number
   readonly ahead: number
   /** The number of holders, or the largest capacity if they admit nobody else. */
   readonly taken: number
+}
+
+const isLong = ({ intervalMs }: Wait): boolean => intervalMs === intervalMsMax
+
+function parsePosition([answer]: PollAnswers): Position | undefined {
+  if (!answer) return undefined
+  const [capacity, ahead, taken] = JSON.parse(answer) as [number, number, number]
+  return { capacity, ahead, taken }
 }
 
 export function createWaiterPolls(
@@ -68,23 +75,22 @@ export function createWaiterPolls(
     const nowMs = clock.monotonicMs()
     const intervalMs = intervalMsMin * (1 + wait.ahead) + (nowMs - wait.advancedAtMs) / 10
     wait.intervalMs = Math.min(intervalMsMax, intervalMs)
-    wait.dueAtMs = nowMs + wait.intervalMs
+    wait.dueAtMs = nowMs + (isLong(wait) ? alignedDelayMs(nowMs, intervalMsMax) : intervalMs)
   }
 
-  async function readPositions(due: readonly Wait[]): Promise<ReadonlyMap<number, PositionRow>> {
-    const isMysql = serverKindOf((await connection.settings()).version) === 'mysql'
-    const rows = await connection.query<PositionRow>(
-      isMysql ? withMysqlCollation(positionsStatement) : positionsStatement,
-      [JSON.stringify(due.map(({ name, attemptId }) => [name, attemptId]))],
-    )
-    return new Map(rows.map((row) => [row.n - 1, row]))
+  async function readPositions(due: readonly Wait[]): Promise<(Position | undefined)[]> {
+    const keys = due.map(({ name, attemptId }) => [name, attemptId])
+    const answers = due.every(isLong)
+      ? await Promise.all(keys.map((key) => connection.poll(positionPoll, ...key)))
+      : await connection.pollNow(positionPoll, keys)
+    return answers.map(parsePosition)
   }
 
   async function check(due: readonly Wait[]): Promise<void> {
     const outage = connection.outages(`the poll of lock waiters in ${connection.product}`)
     const positions = await outage.track(readPositions(due)).catch(() => undefined)
     for (const [index, wait] of due.entries()) {
-      const row = positions?.get(index)
+      const row = positions?.[index]
       if (positions === undefined) {
         // The waiter's next heartbeat starts the polls again.
         sleeping.delete(wait)
@@ -145,6 +151,7 @@ export function createWaiterPolls(
       for (const wait of sleeping) {
         if (wait.name !== name) continue
         wait.advancedAtMs = clock.monotonicMs()
+        wait.intervalMs = 0
         wait.dueAtMs = wait.advancedAtMs
         pollBy(wait.dueAtMs)
       }

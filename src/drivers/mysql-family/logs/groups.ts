@@ -2,7 +2,11 @@
  * The consumer groups of logs in MySQL and MariaDB. Each method calls one procedure of `../routines/logs.sql`.
  */
 import type { Position } from '../../../core/ports/log-store.ts'
+import { createPollBatcher } from '../../../core/primitives/calls/shared-polls.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { compareText } from '../../shared/cache/batched-leases.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
+import type { MysqlStatements } from '../client.ts'
 import { formatPosition, type LogAccess } from './entries.ts'
 import type { LogHandle, NumericColumn, Watermark } from './handles.ts'
 
@@ -48,18 +52,42 @@ const currentClaims = <Claim extends PartitionClaim>(
 ): readonly Claim[] =>
   claims.filter(({ number, epoch }) => epochs.get(`${number}:${group}`) === epoch)
 
-export function mysqlLogGroups({ connection, logs, notify }: LogAccess): LogGroups {
+interface Renewal {
+  readonly log: number
+  readonly group: string
+  readonly member: string
+  readonly ttlMs: number
+  readonly keeps: readonly PartitionClaim[]
+}
+
+/** @returns for each member whether it has exactly its share, and so needs no other heartbeat. */
+async function renewAll(urgent: MysqlStatements, renewals: readonly Renewal[]): Promise<boolean[]> {
+  const inLockOrder = renewals
+    .map((renewal, n) => ({ n, kept: renewal.keeps.length, ...renewal }))
+    .sort((a, b) => a.log - b.log || compareText(a.group, b.group))
+  const [rows] = await urgent.call('holdfast_log_renew', [JSON.stringify(inLockOrder)])
+  const balanced = new Set((rows as { n: number }[]).map(({ n }) => n))
+  return renewals.map((_, n) => balanced.has(n))
+}
+
+export function mysqlLogGroups({ connection, logs, notify }: LogAccess, timers: Timers): LogGroups {
   const { urgent } = connection
+  const renew = createPollBatcher<Renewal, boolean>(timers, (all) => renewAll(urgent, all))
   return {
     heartbeat: (log, group, { member, ttlMs, begin, starts = [], keeps, ends }) =>
       logs.use(log, async (handle) => {
+        const current = currentClaims(handle, group, keeps)
+        const mayBeBalanced = ends.length === 0 && current.length > 0
+        const renewal = { log: handle.id, group, member, ttlMs, keeps: current }
+        if (mayBeBalanced && (await renew(renewal)))
+          return { share: current.length, kept: current.map(({ number }) => number), taken: [] }
         const values = [
           group,
           member,
           ttlMs,
           Number(begin === 'newest'),
           JSON.stringify(starts.map(Number)),
-          encodeClaims(currentClaims(handle, group, keeps)),
+          encodeClaims(current),
           encodeClaims(currentClaims(handle, group, [...keeps, ...ends])),
         ]
         const [[{ due }], kept, ...rest] = await handle.call<HeartbeatRows>(

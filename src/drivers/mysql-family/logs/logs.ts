@@ -13,14 +13,27 @@ import type { ClosableLogStore, LogEngine } from '../../shared/logs/log-engine.t
 import { logStore } from '../../shared/logs/log-store.ts'
 import { polledChanges } from '../../shared/polling/polled-changes.ts'
 import type { MysqlConnection } from '../client.ts'
+import type { Poll } from '../polls.ts'
+import { varchar } from '../sql.ts'
 import { mysqlLogEntries } from './entries.ts'
 import { mysqlLogGroups } from './groups.ts'
-import { createLogHandles, type NumericColumn } from './handles.ts'
+import { createLogHandles } from './handles.ts'
 
 const capabilities: LogCapabilities = {
   ttlMinMs: 100,
   openTransactions: 'own',
   durability: 'as the server is set: innodb_flush_log_at_trx_commit, on one machine',
+}
+
+const columns = `wanted ${varchar(310)} path '$[1]'`
+const entriesPoll: Poll = {
+  columns,
+  answer: '(select appended from holdfast_log where name = k.wanted)',
+}
+const membersPoll: Poll = {
+  columns,
+  answer: `(select sum(g.changes) from holdfast_log l
+    straight_join holdfast_log_group g on g.log = l.id where l.name = k.wanted)`,
 }
 
 /** The database must have the tables and procedures of logs: see `schema.ts`. */
@@ -30,24 +43,20 @@ export function mysqlLogs(
 ): ClosableLogStore {
   const logs = createLogHandles(connection, namespace, (log) => members.notify(log))
 
-  const pollWith = (statement: string) =>
+  const changesOf = (poll: Poll) =>
     polledChanges(
-      runtime.timers,
+      runtime,
       connection.outages(`polling for log entries in ${connection.product}`),
-      async (log) => {
-        const values = [`${namespace}:${log}`]
-        const [row] = await connection.query<{ seen: NumericColumn | null }>(statement, values)
-        return String(row?.seen)
-      },
+      async (log) => (await connection.poll(poll, `${namespace}:${log}`))[0] ?? null,
     )
-  const entries = pollWith('select appended as seen from holdfast_log where name = ?')
-  const members = pollWith(`select sum(g.changes) as seen from holdfast_log l
-    join holdfast_log_group g on g.log = l.id where l.name = ?`)
+  const entries = changesOf(entriesPoll)
+  const members = changesOf(membersPoll)
 
   const engine: LogEngine = {
     capabilities,
+    isPolled: true,
     ...mysqlLogEntries({ connection, logs, notify: entries.notify }),
-    ...mysqlLogGroups({ connection, logs, notify: members.notify }),
+    ...mysqlLogGroups({ connection, logs, notify: members.notify }, runtime.timers),
     declare: logs.declare,
     listen(log, listener) {
       const endEntries = entries.watch(log, () => listener.entries())

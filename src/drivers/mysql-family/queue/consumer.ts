@@ -1,6 +1,7 @@
 /**
  * The statements of one queue consumer. While idle, it polls, and publishers in the same process wake it.
  */
+import { alignedDelayMs } from '../../../core/primitives/calls/shared-polls.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { SqlConsumerEngine, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
@@ -21,7 +22,7 @@ export interface MysqlConsumerOptions {
 type MessageRow = Omit<TakenRow, 'key'> & { readonly lane: string | null }
 
 /** The poll interval of an idle consumer grows from the first value to the second. */
-const pollMs = { first: 10, max: 500 } as const
+const pollMs = { first: 10, max: 250 } as const
 
 export function mysqlConsumer(options: MysqlConsumerOptions): SqlConsumerEngine {
   const { connection, runtime, ttlMs, find, listen, idle } = options
@@ -71,16 +72,15 @@ export function mysqlConsumer(options: MysqlConsumerOptions): SqlConsumerEngine 
       }
     },
     async waitForWork(maxMs, signal) {
-      const { clock, random } = runtime
+      const { clock } = runtime
       const { id } = await find()
       // The wait ends at a multiple of `maxMs`, so that the heartbeats of all idle consumers are due after the same poll.
       const endMs = (Math.floor(clock.monotonicMs() / maxMs) + 1) * maxMs
       let hasWork = false
       for (let delayMs = firstPollMs; !hasWork && clock.monotonicMs() < endMs; delayMs *= 1.5) {
-        const jittered =
-          Math.min(pollMs.max, maxMs, delayMs) * (0.75 + random.fraction('queue-look') / 4)
+        const timeoutMs = alignedDelayMs(clock.monotonicMs(), Math.min(pollMs.max, maxMs, delayMs))
         woken.clear()
-        if (!isWoken) await idle.wait(woken, jittered, signal)
+        if (!isWoken) await woken.wait({ timeoutMs, signal, background: true })
         hasWork = isWoken || signal.aborted || (await idle.poll(id))
         firstPollMs = hasWork ? pollMs.first : Math.min(pollMs.max, delayMs)
       }

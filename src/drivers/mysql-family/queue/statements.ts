@@ -1,6 +1,7 @@
 /**
  * The statements of queues that are not stored procedures.
  */
+import type { Poll } from '../polls.ts'
 import { nowUs } from '../sql.ts'
 
 export const lengthStatement =
@@ -32,23 +33,18 @@ export const deadLettersStatement = `select cast(m.position as char) as position
 export const lastPositionStatement = `select cast(coalesce(max(position), 0) as char) as last from holdfast_queue_message
   where queue = ? and state = 'd'`
 
-/** Whether an exchange would find a ready message that is not paused, a due one, or an expired consumer. */
-export const pollStatement: string = `select
-  exists (select 1 from holdfast_queue_message where queue = ? and state = 'r')
-    and not exists (select 1 from holdfast_queue_key where queue = ? and name = '')
-  or exists (select 1 from holdfast_queue_message where queue = ? and state = 'l' and since <= ${nowUs})
-  or exists (select 1 from holdfast_queue_consumer where queue = ? and alive_until < ${nowUs}) as found`
-
 // A scalar subquery, because the optimizer may turn a correlated `exists` into a scan of the whole table.
 const hasRow = (rows: string): string => `(select 1 from ${rows} limit 1) is not null`
 
-/** Those queues of a JSON array for which `pollStatement` would find something. */
-export const sharedPollStatement: string = `select a.id from json_table(?, '$[*]' columns (id int path '$')) as a
-  where ${hasRow("holdfast_queue_message force index (holdfast_queue_ready) where queue = a.id and state = 'r'")}
-    and not (${hasRow("holdfast_queue_key where queue = a.id and name = ''")})
-  or (select since from holdfast_queue_message force index (holdfast_queue_due)
-    where queue = a.id and state = 'l' order by since limit 1) <= ${nowUs}
-  or ${hasRow(`holdfast_queue_consumer where queue = a.id and alive_until < ${nowUs}`)}`
+/** 1 if an exchange would find a ready message that is not paused, a due one, or an expired consumer. */
+export const queuePoll: Poll = {
+  columns: "wanted int path '$[1]'",
+  answer: `${hasRow("holdfast_queue_message force index (holdfast_queue_ready) where queue = k.wanted and state = 'r'")}
+      and not (${hasRow("holdfast_queue_key where queue = k.wanted and name = ''")})
+    or (select since from holdfast_queue_message force index (holdfast_queue_due)
+      where queue = k.wanted and state = 'l' order by since limit 1) <= ${nowUs}
+    or ${hasRow(`holdfast_queue_consumer where queue = k.wanted and alive_until < ${nowUs}`)}`,
+}
 
 export const expiredIdsStatement: string = `select count(*) as expired from (
   select 1 from holdfast_queue_seen where queue = ? and ends <= ${nowUs} limit ?) as ids`

@@ -11,8 +11,9 @@ import { topicSubscribers } from '../../../core/runtime/notifier.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'
+import type { Poll } from '../polls.ts'
 import { mysqlSchemas } from '../schema.ts'
-import { nowUs } from '../sql.ts'
+import { nowUs, varchar } from '../sql.ts'
 
 const pollEveryMs = 500
 
@@ -23,11 +24,21 @@ const capabilities: RegistryCapabilities = {
   notes: 'Watches poll twice a second for the changes of other processes.',
 }
 
+const entriesMax = 10_000
 /** Arguments: the registry, the prefix, and the upper bound of the keys with that prefix. */
 const entriesStatement = `select e.name, e.value, cast(e.incarnation as char) as incarnation
   from holdfast_registry_entry e force index (primary)
   straight_join holdfast_registry_session s on s.registry = e.registry and s.incarnation = e.incarnation
-  where e.registry = ? and e.name >= ? and e.name < ? and s.ends > ${nowUs} limit 10000`
+  where e.registry = ? and e.name >= ? and e.name < ? and s.ends > ${nowUs} limit ${entriesMax}`
+/** The same for a watch. With `=` for the registry, the server would read all its entries for each prefix. */
+const entriesPoll: Poll = {
+  columns: `registry ${varchar(110)} path '$[1]', prefix ${varchar(512)} path '$[2]', bound ${varchar(513)} path '$[3]'`,
+  answer: 'json_array(e.name, e.value, cast(e.incarnation as char))',
+  joins: `straight_join holdfast_registry_entry e force index (primary)
+      on e.registry >= k.registry and e.registry <= k.registry and e.name >= k.prefix and e.name < k.bound
+    straight_join holdfast_registry_session s on s.registry = e.registry and s.incarnation = e.incarnation
+    where s.ends > ${nowUs}`,
+}
 
 interface EntryRow {
   readonly name: string
@@ -86,6 +97,14 @@ export function mysqlRegistry(
         value,
         incarnation: BigInt(incarnation),
       }))
+    },
+    async poll(prefix) {
+      await ensureTables()
+      const answers = await connection.poll(entriesPoll, registry, prefix, `${prefix}\u{10ffff}`)
+      return answers.slice(0, entriesMax).map((answer) => {
+        const [key, value, incarnation] = JSON.parse(String(answer)) as [string, string, string]
+        return { key, value, incarnation: BigInt(incarnation) }
+      })
     },
     subscribe: (onChange) => watchers.add(registry, onChange),
   }

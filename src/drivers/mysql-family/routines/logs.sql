@@ -330,6 +330,65 @@ begin
 end
 ;
 
+-- The usual heartbeat, for the members of many groups: it only renews them and their claims. Returns those that hold
+-- exactly their share, which need no `holdfast_log_attend`. A member's name is random, so a reset store renews nothing.
+create procedure if not exists holdfast_log_renew(in_members longtext character set utf8mb4 collate utf8mb4_0900_bin)
+modifies sql data sql security invoker
+begin
+  declare t bigint;
+  declare exit handler for sqlexception begin rollback; resignal; end;
+
+  set transaction isolation level read committed;
+  start transaction;
+  -- This only locks the groups. MySQL has no `for update` beside `json_table`.
+  update json_table(
+      in_members, '$[*]' columns (
+        log int path '$.log', name varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.group'
+      )
+    ) as k
+    straight_join holdfast_log_group g on g.log = k.log and g.name = k.name
+    set g.changes = g.changes;
+  set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)); -- after the wait for the locks
+  update json_table(
+      in_members,
+      '$[*]' columns (
+        log int path '$.log',
+        name varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.group',
+        member_name varchar(64) character set ascii collate ascii_bin path '$.member',
+        ttl_ms bigint path '$.ttlMs',
+        nested path '$.keeps[*]' columns (part int path '$.number', epoch int path '$.epoch')
+      )
+    ) as k
+    straight_join holdfast_log_group g on g.log = k.log and g.name = k.name
+    straight_join holdfast_log_member m on m.group_id = g.id and m.name = k.member_name
+    straight_join holdfast_log_claim c on c.group_id = g.id and c.part = k.part and c.epoch = k.epoch
+    set m.ends = t + k.ttl_ms * 1000, c.ends = t + k.ttl_ms * 1000
+    where m.ends > t and c.holder = k.member_name;
+  select k.n
+    from json_table(
+      in_members,
+      '$[*]' columns (
+        n int path '$.n',
+        log int path '$.log',
+        name varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.group',
+        member_name varchar(64) character set ascii collate ascii_bin path '$.member',
+        ttl_ms bigint path '$.ttlMs',
+        kept int path '$.kept'
+      )
+    ) as k
+    straight_join holdfast_log l on l.id = k.log
+    straight_join holdfast_log_group g on g.log = k.log and g.name = k.name
+    straight_join holdfast_log_member m on m.group_id = g.id and m.ends > t
+    where k.kept = (
+      select count(*) from holdfast_log_claim c
+      where c.group_id = g.id and c.holder = k.member_name and c.ends = t + k.ttl_ms * 1000
+    )
+    group by k.n, k.kept, l.parts
+    having k.kept = l.parts div count(*) + (sum(m.name < k.member_name) < l.parts % count(*));
+  commit;
+end
+;
+
 -- Advances checkpoints. Returns the partitions whose epoch is still current.
 create procedure if not exists holdfast_log_commit(
   in_log int,

@@ -10,6 +10,7 @@ import type {
   FillRight,
 } from '../../../core/ports/data/cache-store.ts'
 import { splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import { createPollBatcher } from '../../../core/primitives/calls/shared-polls.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { batchedChanges, type Change } from '../../shared/cache/batched-changes.ts'
@@ -31,6 +32,7 @@ import {
   dropStatement,
   fillStatement,
   keysAfterStatement,
+  positionsStatement,
   putManyStatement,
   putStatement,
   readStatement,
@@ -169,6 +171,10 @@ export function postgresCache(
       release: (leases) => query(releaseStatement, ...columnsOf(leases)),
     }),
     ...batchedChanges(timers, changeAll),
+    pollPosition: createPollBatcher(timers, async (spaces: readonly string[]) => {
+      const rows = await query<{ position: string | null }>(positionsStatement, spaces.map(scope))
+      return rows.map(({ position }) => position)
+    }),
     async changes(space, after) {
       type Row = { readonly position: string; readonly changes: string }
       const [row] = await query<Row>(changesStatement, scope(space), after ?? null)
@@ -192,7 +198,7 @@ export function postgresCache(
       ),
   }
   const { outages, queueProgress } = connection
-  return { ...cacheStore(engine, timers, outages), queueProgress }
+  return { ...cacheStore(engine, runtime, outages), queueProgress }
 }
 
 function toCacheResult(row: ValueRow | undefined): CacheAnswer {

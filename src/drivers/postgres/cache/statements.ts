@@ -45,6 +45,9 @@ export const releaseStatement: string = `
 insert into holdfast_cache (space, key) select space, key
 from unnest($1::text[], $2::text[], $3::text[]) as asked (space, key, token), ${leased} ${endLease}`
 
+export const positionsStatement = `
+select (select position::text from holdfast_cache_space where space = asked.space) as position
+from unnest($1::text[]) with ordinality as asked (space, place) order by asked.place`
 export const changesStatement: string = `
 select coalesce((select position from holdfast_cache_space where space = $1), 0)::text as position,
   (select coalesce(json_agg(keys order by position), '[]')::text from holdfast_cache_change

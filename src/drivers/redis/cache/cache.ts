@@ -252,7 +252,7 @@ export function redisCache(
         connection.subscribe(changeLogKey(space), { message, missed: message }),
       ),
   }
-  return cacheStore(engine, timers, connection.outages)
+  return cacheStore(engine, runtime, connection.outages)
 }
 
 function leaseScripts(

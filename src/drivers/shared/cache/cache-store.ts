@@ -16,7 +16,7 @@ import {
   type SendBatch,
   splitOnRefusal,
 } from '../../../core/primitives/calls/batcher.ts'
-import type { Timers } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
 import type { CacheKey } from './batched-leases.ts'
@@ -44,12 +44,12 @@ const retainMaxMs = 2_592_000_000
 
 export function cacheStore(
   engine: CacheEngine,
-  timers: Timers,
+  runtime: Pick<Runtime, 'clock' | 'timers'>,
   outages: Outages = unreported,
 ): CacheStore {
   const { capabilities, take, clear, trim, sweep, changes, servers, serverOf } = engine
   const batchedRead = createBatcher({
-    defer: timers.defer,
+    defer: runtime.timers.defer,
     sizeMax: 32,
     inFlightMax: 64,
     send: splitOnRefusal(engine.readMany),
@@ -97,7 +97,7 @@ export function cacheStore(
       const outage = outages(`the watch for invalidations of the cache "${space}"`)
       return followChangeLog(
         engine,
-        { timers, space, outage, polls, everyMs: capabilities.watchEveryMs },
+        { runtime, space, outage, polls, everyMs: capabilities.watchEveryMs },
         onChange,
       )
     },

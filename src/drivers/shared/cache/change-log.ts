@@ -5,9 +5,10 @@
 
 import { isHoldfastError } from '../../../core/errors/errors.ts'
 import type { CacheChanges, CachePolls } from '../../../core/ports/data/cache-store.ts'
-import type { Timers } from '../../../core/runtime/clock.ts'
+import { alignedDelayMs } from '../../../core/primitives/calls/shared-polls.ts'
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { awaitResponse } from '../response-timeout.ts'
 
@@ -16,6 +17,8 @@ export type Changes = CacheChanges
 export interface ChangeLog {
   /** Returns `all` and the end of the log if `after` is absent or no longer in the log. */
   changes(space: string, after: string | undefined): Promise<Changes>
+  /** Reads the end of the log, in one round trip with the polls of other spaces. It may wait a few milliseconds for them. */
+  pollPosition?(space: string): Promise<string | null | undefined>
   /** @returns a function that stops listening. */
   listen?(space: string, wake: () => void): () => void
 }
@@ -34,7 +37,7 @@ const pollGapMs = 5
 export function followChangeLog(
   log: ChangeLog,
   options: {
-    readonly timers: Timers
+    readonly runtime: Pick<Runtime, 'clock' | 'timers'>
     readonly space: string
     readonly everyMs: number
     readonly outage: Outage
@@ -42,9 +45,14 @@ export function followChangeLog(
   },
   onChange: (keys: Changes['keys']) => void,
 ): () => void {
-  const { timers, space, everyMs, outage, polls } = options
+  const { clock, timers } = options.runtime
+  const { space, everyMs, outage, polls } = options
   const wakes = notifier(timers)
-  const unlisten = log.listen?.(space, wakes.notify)
+  let expectsChanges = false
+  const unlisten = log.listen?.(space, () => {
+    expectsChanges = true
+    wakes.notify()
+  })
   let isStopped = false
   let failures = 0
   let position: string | undefined
@@ -54,14 +62,16 @@ export function followChangeLog(
     unlisten?.()
     wakes.notify()
   }
+  async function readChanges(): Promise<Changes> {
+    const mayBeUnchanged = log.pollPosition !== undefined && !expectsChanges
+    expectsChanges = false
+    if (mayBeUnchanged && position !== undefined && (await log.pollPosition?.(space)) === position)
+      return { position, keys: [] }
+    return log.changes(space, position)
+  }
   async function poll(): Promise<Changes['keys'] | undefined> {
     try {
-      const changes = await awaitResponse(
-        timers,
-        responseTimeoutMs,
-        log.changes(space, position),
-        () => {},
-      )
+      const changes = await awaitResponse(timers, responseTimeoutMs, readChanges(), () => {})
       position = changes.position
       failures = 0
       outage.recovered()
@@ -87,7 +97,8 @@ export function followChangeLog(
         polls?.succeeded()
       }
       if (!isIdle) await sleep(timers, pollGapMs, { background: true })
-      await wakes.wait({ timeoutMs: everyMs, background: true })
+      const timeoutMs = log.pollPosition ? alignedDelayMs(clock.monotonicMs(), everyMs) : everyMs
+      await wakes.wait({ timeoutMs, background: true })
     }
   }
   void follow()

@@ -22,6 +22,8 @@ export interface LogEntries {
   readonly positionPattern: RegExp
   /** Whether `holdfast move` can have brought its entries from another engine. */
   readonly isMoveTarget?: boolean
+  /** The engine polls for all its logs together. It loses no notification, and heartbeats that begin together share a call. */
+  readonly isPolled?: boolean
   declare(log: string, shape: Partial<LogShape>): Promise<LogShape>
   /** Reads the current count from the engine. It is needed only where operators can add partitions to a log in use. */
   countPartitions?(log: string): Promise<number>

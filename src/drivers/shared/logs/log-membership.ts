@@ -3,6 +3,7 @@
  * partitions and returns its share. A member with too many releases some, and the others take them in their next heartbeat.
  */
 import { ClosedError } from '../../../core/errors/errors.ts'
+import { untilNextPollMs } from '../../../core/options/slow-poll.ts'
 import { leaseDriftMargin } from '../../../core/ports/lease-store.ts'
 import type { JoinOptions, Membership, Partition, Position } from '../../../core/ports/log-store.ts'
 import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
@@ -144,7 +145,7 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
 
 export function joinGroup(options: GroupOptions): ClosableMembership {
   const { engine, runtime, log, group, notifications } = options
-  const { timers, random } = runtime
+  const { clock, timers, random } = runtime
   const { ttlMs, outage } = options.join
   const member = random.id('member')
   const assigned = createAssignment(options, member)
@@ -155,6 +156,12 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
   const joined = new Promise<void>((resolve) => {
     resolveJoined = resolve
   })
+
+  function untilHeartbeatMs(): number {
+    const everyMs = Math.min(ttlMs / 4, heartbeatEveryMsMax)
+    if (engine.isPolled) return Math.ceil(untilNextPollMs(clock.monotonicMs(), everyMs))
+    return withJitterMs(everyMs, 0.1, random, 'log-member')
+  }
 
   async function run(): Promise<void> {
     const { signal } = leaving
@@ -170,7 +177,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
       }
       const timeoutMs =
         failures === 0
-          ? withJitterMs(Math.min(ttlMs / 4, heartbeatEveryMsMax), 0.1, random, 'log-member')
+          ? untilHeartbeatMs()
           : Math.min(ttlMs / 4, backoffMs(heartbeatBackoff, random, 'log-member', failures))
       await changed.wait({ timeoutMs, signal, background: true })
     }

@@ -18,6 +18,8 @@ import type { LogNotifications } from './log-notifications.ts'
 
 /** The fallback for lost notifications. */
 const pollEveryMs = 5_000
+/** The same on an engine that loses none. */
+const rarePollEveryMs = 60_000
 /** The backoff while an open transaction holds entries back. Its end causes no notification. */
 const heldBackMsMin = 5
 const heldBackMsMax = 1_000
@@ -81,7 +83,7 @@ export function createLogReader(options: {
     const nowMs = clock.monotonicMs()
     const isHeldBack = page.isHeldBack === true
     const heldBackMs = Math.min(heldBackMsMin * 2 ** polls, heldBackMsMax)
-    const untilMs = isHeldBack ? nowMs + heldBackMs : nextPollMs(nowMs)
+    const untilMs = isHeldBack ? nowMs + heldBackMs : nextPollMs(nowMs, engine)
     ends.set(partition, { after: page.next, isHeldBack, version, untilMs })
     return page
   }
@@ -197,8 +199,9 @@ function withoutMoveHeaders(pages: readonly PageResponse[]): readonly PageRespon
 }
 
 /** Aligned to the clock, so that all readers in this process poll together. */
-function nextPollMs(nowMs: number): number {
-  return (Math.floor(nowMs / pollEveryMs) + 1) * pollEveryMs
+function nextPollMs(nowMs: number, { isPolled }: LogEngine): number {
+  const everyMs = isPolled ? rarePollEveryMs : pollEveryMs
+  return (Math.floor(nowMs / everyMs) + 1) * everyMs
 }
 
 function throwNotApplied(error: unknown): never {

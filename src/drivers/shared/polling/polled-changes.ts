@@ -3,9 +3,11 @@
  * process notify at once.
  */
 
-import type { Timer, Timers } from '../../../core/runtime/clock.ts'
+import { alignedDelayMs } from '../../../core/primitives/calls/shared-polls.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { topicSubscribers } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 const activeMs = 100
 const idleMs = 1_000
@@ -20,7 +22,7 @@ export interface PolledChanges {
 
 /** @param readVersion returns a value that differs after each change. */
 export function polledChanges(
-  timers: Timers,
+  { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
   outage: Outage,
   readVersion: (topic: string) => Promise<string | null>,
 ): PolledChanges {
@@ -34,12 +36,14 @@ export function polledChanges(
       // The first successful poll after an outage finds the changes made during it.
       const version = await outage.track(readVersion(topic)).catch(() => lastVersion)
       if (!pollTimers.has(topic)) return
-      const isChanged = lastVersion !== undefined && version !== lastVersion
+      // The first version counts as a change, because the watcher may have read just before it.
+      const isChanged = version !== lastVersion
       lastVersion = version
       delayMs = isChanged ? activeMs : Math.min(idleMs, delayMs * 2)
+      const pauseMs = alignedDelayMs(clock.monotonicMs(), delayMs)
       pollTimers.set(
         topic,
-        timers.schedule(delayMs, () => void poll(), { background: true }),
+        timers.schedule(pauseMs, () => void poll(), { background: true }),
       )
       if (isChanged) listeners.notify(topic)
     }

@@ -84,7 +84,7 @@ export function sqliteCache(
   file: SqlFile,
   options: SqliteCacheOptions & { readonly outages?: Outages },
 ): CacheStore {
-  return cacheStore(sqliteCacheEngine(file, options), options.runtime.timers, options.outages)
+  return cacheStore(sqliteCacheEngine(file, options), options.runtime, options.outages)
 }
 
 const bind = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
@@ -92,7 +92,7 @@ const bind = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, p
 export function sqliteCacheEngine(
   file: SqlFile,
   { runtime, namespace, durability }: SqliteCacheOptions,
-): Required<Omit<CacheEngine, 'readOne' | 'hasLaggingLog' | 'servers' | 'serverOf'>> {
+): Required<Omit<CacheEngine, 'readOne' | 'hasLaggingLog' | 'pollPosition' | 'servers' | 'serverOf'>> {
   const readClock = createDueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
 

@@ -18,9 +18,10 @@ import {
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkSignalOption } from '../../../core/options/signal-option.ts'
+import { untilNextPollMs } from '../../../core/options/slow-poll.ts'
 import type { HoldfastNode, Observed, Part } from '../../../core/ports/node.ts'
 import type { RecordStore } from '../../../core/ports/record-store.ts'
-import { backoffMs, withJitterMs } from '../../../core/runtime/backoff.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
 import { orderByKey } from '../../../core/runtime/lifecycle/calls/key-order.ts'
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
@@ -249,7 +250,7 @@ export function createConfiguration<Value>(
       )
       const pauseMs =
         failures === 0
-          ? withJitterMs(pollMs ?? defaultPollMs, 0.2, runtime.random, stream)
+          ? Math.ceil(untilNextPollMs(runtime.clock.monotonicMs(), pollMs ?? defaultPollMs))
           : backoffMs(backoff, runtime.random, stream, failures)
       await changes.wait({ timeoutMs: pauseMs, signal, background: true })
     }

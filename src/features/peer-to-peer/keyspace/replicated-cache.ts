@@ -100,6 +100,6 @@ export async function openReplicatedCache(
         await Promise.all(keys.map((key) => call({ key, consistency: 'serial', value: null })))
       },
     },
-    node.runtime.timers,
+    node.runtime,
   )
 }

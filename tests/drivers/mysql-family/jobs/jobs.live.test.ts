@@ -17,6 +17,7 @@ import {
   statusOf,
   takeOf,
 } from '../jobs.ts'
+import { pollCases } from '../poll-cases.ts'
 
 const lockJob = 'select 1 from holdfast_job where scope = ? and id = ? for update'
 const lockWaits = (connection) => statusOf(connection, 'global', 'Innodb_row_lock_waits')
@@ -30,6 +31,7 @@ onBothServers('jobs', (server) => {
   })
   describe('a transaction', () => transactionCases(server))
   describe('the lease of a large job', () => leaseCases(server))
+  describe('the shared poll', () => pollCases(server))
 })
 
 function lockCases({ open, connect }: JobsOnServer): void {
