@@ -5,8 +5,14 @@
 import { errorMessage } from '../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError, SchemaMismatchError } from '../errors/errors.ts'
 import type { Codec } from './codec.ts'
-import { embed, typesOf } from './json/embedded.ts'
-import { type EncodedJson, encodeJson, jsonForOthers, requireJsonForOthers } from './json/encode.ts'
+import { copyJsonOf, embed, typesOf } from './json/embedded.ts'
+import {
+  copyPlainJson,
+  type EncodedJson,
+  encodeJson,
+  jsonForOthers,
+  requireJsonForOthers,
+} from './json/encode.ts'
 import { restore } from './json/restore.ts'
 import { isStackOverflow, nestingError, requireEncodedDepth } from './nesting.ts'
 
@@ -59,9 +65,9 @@ export function createSerializer(subject: string, codec?: Codec, isSentOn = fals
     return { text, needsCodec: true }
   }
 
-  function parse({ text, types }: EncodedJson): unknown {
+  function read(copyJson: () => unknown, types: string | undefined): unknown {
     try {
-      const value = restore(JSON.parse(text), types)
+      const value = restore(copyJson(), types)
       return codec === undefined ? value : codec.decode(value)
     } catch (cause) {
       throw unreadableError(subject, cause)
@@ -70,7 +76,7 @@ export function createSerializer(subject: string, codec?: Codec, isSentOn = fals
 
   return {
     stringify,
-    parse,
+    parse: ({ text, types }) => read(() => JSON.parse(text), types),
     requireReadable(stored) {
       const isEncoded =
         typeof Object(stored).$devalue === 'string' && Object.keys(stored as object).length === 1
@@ -78,14 +84,24 @@ export function createSerializer(subject: string, codec?: Codec, isSentOn = fals
       throw new FormatTooNewError(`${subject} was stored with a codec; set the same codec here`)
     },
     encode(value) {
+      const plain = codec === undefined ? copyIfPlain(value) : undefined
+      if (plain !== undefined) return plain
       const encoded = stringify(value)
       return encoded && embed(encoded)
     },
     decode(stored) {
       const isShareable =
         stored === undefined || (codec === undefined && typeof stored !== 'object')
-      return isShareable ? stored : parse({ text: JSON.stringify(stored), types: typesOf(stored) })
+      return isShareable ? stored : read(() => copyJsonOf(stored), typesOf(stored))
     },
+  }
+}
+
+function copyIfPlain(value: unknown): unknown {
+  try {
+    return copyPlainJson(value)
+  } catch {
+    return undefined // a getter has thrown, which `stringify` reports
   }
 }
 

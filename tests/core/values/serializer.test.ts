@@ -1,3 +1,4 @@
+import { stringify } from 'devalue'
 import fc from 'fast-check'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { lossless } from '../../../src/api/codecs.ts'
@@ -6,6 +7,34 @@ import { encodeJson, jsonForOthers } from '../../../src/core/values/json/encode.
 import { parseValue, stringifyValue } from '../../../src/core/values/json/text.ts'
 import { createSerializer } from '../../../src/core/values/serializer.ts'
 import { anyValue, asJson, expected, fingerprint } from '../../values/arbitraries.ts'
+
+it('the lossless codec writes the text of devalue', () => {
+  const leaf = fc.oneof(
+    fc.date(),
+    fc.double(),
+    fc.jsonValue(),
+    fc.constantFrom('<\u2028', undefined),
+  )
+  const row = fc.dictionary(fc.constantFrom('a', '1', '<', 'toJSON'), leaf, {
+    noNullPrototype: true,
+  })
+  const textOf = (write: () => string): string => {
+    try {
+      return write()
+    } catch {
+      return 'refused'
+    }
+  }
+  const property = fc.property(
+    fc.array(row, { maxLength: 3 }),
+    fc.sparseArray(leaf),
+    (rows, list) => {
+      for (const value of [{ at: new Date(0), rows, again: rows[0] }, [new Date(0), list]])
+        expect(textOf(() => lossless.encode(value).$devalue)).toBe(textOf(() => stringify(value)))
+    },
+  )
+  fc.assert(property, { numRuns: 500, seed: 1 })
+})
 
 describe('the default encoding', () => {
   const values = createSerializer('the payload')
@@ -17,6 +46,19 @@ describe('the default encoding', () => {
       expect(fingerprint(parseValue(text))).toBe(fingerprint(expected([member])))
     })
     fc.assert(property, { numRuns: 1_000 })
+  })
+
+  it('embeds and decodes copies that equal those through JSON', () => {
+    const property = fc.property(fc.oneof(anyValue, fc.jsonValue()), (member) => {
+      const value = { member, nested: [{}] }
+      const stored = values.encode(value)
+      const copy = values.decode(stored) as typeof value
+      expect(fingerprint(copy)).toBe(fingerprint(values.parse(values.stringify(value))))
+      expect(new Set([value.nested[0], stored.nested?.[0], copy.nested[0]]).size).toBe(3)
+    })
+    fc.assert(property, { numRuns: 500, seed: 1 })
+    const text = '{"__proto__":{"isAdmin":true}}'
+    expect(JSON.stringify(values.decode(values.encode(JSON.parse(text))))).toBe(text)
   })
 
   it('adds nothing to plain JSON', () => {

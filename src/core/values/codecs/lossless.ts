@@ -4,6 +4,7 @@
  */
 import { parse, stringify } from 'devalue'
 import type { Codec } from '../codec.ts'
+import { stringifyFlat } from './flat-json.ts'
 
 const mark = '$devalue'
 /** Deeper than this, a value is taken for cyclic, which devalue handles. */
@@ -25,7 +26,7 @@ export const lossless: Codec = {
   encode(value) {
     if (isPlainJson(value, []) && !isEnvelope(value)) return value
     try {
-      return { [mark]: stringify(value, reducers) }
+      return { [mark]: stringifyFlat(value) ?? stringify(value, reducers) }
     } catch (cause) {
       const { path, message } = Object(cause) as { path?: unknown; message?: unknown }
       if (typeof path !== 'string' || path === '') throw cause

@@ -11,7 +11,7 @@ import { processWide } from '../../runtime/modules/process-wide.ts'
 import { sha256Hex } from '../../runtime/sha256.ts'
 import { canonicalJson, storedCanonicalJson } from '../canonical-json.ts'
 import { isSameValue } from '../same-value.ts'
-import type { EncodedJson } from './encode.ts'
+import { copyPlainJson, type EncodedJson } from './encode.ts'
 import { restore } from './restore.ts'
 import { joinTypes, splitTypes } from './text.ts'
 
@@ -55,6 +55,9 @@ export const typesOf = (embedded: unknown): string | undefined =>
 export const jsonOf = (embedded: unknown): unknown =>
   embedded instanceof AnnotatedJson ? embedded.json : embedded
 
+export const copyJsonOf = (embedded: unknown): unknown =>
+  copyPlainJson(jsonOf(embedded)) ?? JSON.parse(JSON.stringify(embedded))
+
 export const embedText = (joined: string): unknown => embed(splitTypes(joined))
 
 /** The reverse of `embedText`. */
@@ -71,7 +74,7 @@ export function sortedText(subject: string, embedded: unknown, lengthMax: number
 
 /** A copy of the value. */
 export const restoreEmbedded = (embedded: unknown): unknown =>
-  restore(JSON.parse(JSON.stringify(embedded)), typesOf(embedded))
+  restore(copyJsonOf(embedded), typesOf(embedded))
 
 /** Ignores the order of members. Only the JSON counts if one has no annotations, because 0.6 may have stored it. */
 export function isSameEmbedded(one: unknown, other: unknown): boolean {

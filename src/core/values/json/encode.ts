@@ -99,7 +99,37 @@ export function isPlainJson(value: unknown, levels: number = plainDepthMax): boo
   return true
 }
 
-/** Copies a value as JSON, and calls each `toJSON` once. */
+/**
+ * What `JSON.parse(JSON.stringify(value))` gives, in a fraction of the time.
+ * @returns `undefined` unless the value is plain JSON.
+ */
+export function copyPlainJson(value: unknown, levels: number = plainDepthMax): unknown {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value
+  if (typeof value === 'number') return isJsonNumber(value) ? value : undefined
+  if (typeof value !== 'object' || levels === 0 || hasToJson(value)) return undefined
+  if (Array.isArray(value)) {
+    const list: unknown[] = []
+    for (let index = 0; index < value.length; index += 1) {
+      const element = copyPlainJson(value[index], levels - 1)
+      if (element === undefined) return undefined
+      list.push(element)
+    }
+    return list
+  }
+  if (!isPlainObject(value)) return undefined
+  const object: Record<string, unknown> = {}
+  for (const key of Object.keys(value)) {
+    const given = (value as typeof object)[key]
+    if (given === undefined) continue
+    const member = copyPlainJson(given, levels - 1)
+    // An assignment to `__proto__` would set the prototype.
+    if (member === undefined || key === '__proto__') return undefined
+    object[key] = member
+  }
+  return object
+}
+
+/** Copies a value as JSON, apart from its plain parts, and calls each `toJSON` once. */
 class Encoder {
   /** That of the value which was encoded last. */
   annotation: Annotation | undefined
@@ -120,7 +150,7 @@ class Encoder {
     this.annotation = undefined
     switch (typeof value) {
       case 'object':
-        return value === null ? null : this.#object(value, key)
+        return value === null || this.#isPlainPart(value) ? value : this.#object(value, key)
       case 'number':
         if (isJsonNumber(value)) return value
         return this.#withContent('number', value, value === 0 ? 0 : null)
@@ -133,6 +163,13 @@ class Encoder {
       default:
         return value
     }
+  }
+
+  /** Such a part is shared, so that one date does not cause a copy of a large value. */
+  #isPlainPart(value: object): boolean {
+    const depth = this.#path.length
+    const isWithinLimit = depth + plainDepthMax < depthMax
+    return depth > 0 && isWithinLimit && !this.#options.isExact && isPlainJson(value)
   }
 
   #bigint(value: bigint, key: string | number): unknown {
