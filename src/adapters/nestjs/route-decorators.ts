@@ -1,9 +1,9 @@
 /**
- * Decorators for controllers and their routes. They are interceptors, so they run after the guards: a caller that
- * is not authenticated gets no stored response. Of several on one route, NestJS runs the lowest first.
+ * Decorators for controllers and their routes. Those that depend on the caller are interceptors, so they run after the guards:
+ * a caller that is not authenticated gets no stored response. Of several on one route, NestJS runs the lowest first.
  */
 
-import type { ExecutionContext, NestInterceptor } from '@nestjs/common'
+import type { CanActivate, ExecutionContext, NestInterceptor } from '@nestjs/common'
 import { requireOneOf } from '../../core/options/arguments.ts'
 import type { Limiter } from '../../core/resilience/limiter/limiter.ts'
 import type { Codec } from '../../core/values/codec.ts'
@@ -20,10 +20,13 @@ export type RouteDecorator = MethodDecorator & ClassDecorator
 
 /**
  * Request timeout: answers 504 if no response has begun within `timeoutMs`. Aborts `@RequestValue('signal')` then, and
- * when the client disconnects.
+ * when the client disconnects. It is a guard, so its time includes the interceptors and the guards that follow it.
  */
 export function Deadline(options: DeadlineOptions): RouteDecorator {
-  return toInterceptor(deadlineStep(options))
+  const step = deadlineStep(options)
+  // NestJS spends several times as long on an interceptor. As the deadline refuses no request, it need not be one.
+  const guard: CanActivate = { canActivate: (context) => runStepIn(context, step).then(() => true) }
+  return load('@nestjs/common').UseGuards(guard)
 }
 
 /**
@@ -56,19 +59,18 @@ export function RequestValue(name: keyof RequestValues): ParameterDecorator {
   return load('@nestjs/common').createParamDecorator(read)()
 }
 
+/** Resolves with whether the handler should run. */
+function runStepIn<Request>(context: ExecutionContext, step: Step<Request>): Promise<boolean> {
+  requireOneOf('kind of the handler', context.getType(), ['http'])
+  const http = context.switchToHttp()
+  return runNodeStep(step, http.getRequest<Request & NodeRequest>(), http.getResponse())
+}
+
 function toInterceptor<Request>(step: Step<Request>): RouteDecorator {
   const { of } = load('rxjs')
   const interceptor: NestInterceptor = {
-    async intercept(context, next) {
-      requireOneOf('kind of the handler', context.getType(), ['http'])
-      const http = context.switchToHttp()
-      const proceeds = await runNodeStep(
-        step,
-        http.getRequest<Request & NodeRequest>(),
-        http.getResponse(),
-      )
-      return proceeds ? next.handle() : of(undefined)
-    },
+    intercept: async (context, next) =>
+      (await runStepIn(context, step)) ? next.handle() : of(undefined),
   }
   return load('@nestjs/common').UseInterceptors(interceptor)
 }
