@@ -8,7 +8,7 @@ import { SchemaMismatchError } from '../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import { checkedEncoder } from '../../core/values/checked-encoder.ts'
 import { parseMaybeAsync } from '../../core/values/schema.ts'
-import { restoreValue } from '../../core/values/serializer.ts'
+import { type EncodedValue, restoreValue } from '../../core/values/serializer.ts'
 import {
   type StoredValue,
   toEncoded,
@@ -99,7 +99,7 @@ export interface EntryCodec<Value> {
    * @param loadMs how long the load took; absent for `set`.
    * @throws if the value fails the schema or cannot be stored.
    */
-  encode(value: unknown, loadMs?: number, ownFreshMs?: number): Promise<EncodedEntry>
+  encode(value: unknown, loadMs?: number, ownFreshMs?: number): EncodedEntry | Promise<EncodedEntry>
   /** The `expiredMs` of an entry, without decoding its value. */
   expiredMsOf(text: string): number
   /** @throws {SchemaMismatchError | FormatTooNewError} */
@@ -143,46 +143,55 @@ export function createEntryCodec<Value>(
     return { value, retainMs, staleMs, expiredMs, refreshMs }
   }
 
+  function format(
+    { text, types, needsCodec }: EncodedValue,
+    version: number,
+    loadMs: number | undefined,
+    ownFreshMs: number | undefined,
+  ): EncodedEntry {
+    const isLoaded = loadMs !== undefined
+    const valueText = text as string | undefined
+    const isAbsent = isLoaded && types === undefined && (valueText ?? 'null') === 'null'
+    // Add jitter, so that entries that were loaded together do not expire together.
+    const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
+    const freshMs =
+      ownFreshMs ?? Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
+    const staleMs = isAbsent ? 0 : settings.staleMs
+    const head = (fresh: number | string) =>
+      `[${version},${fresh},${staleMs},${Math.round(loadMs ?? 0)}`
+    function withExtras(tags?: TagVersions): string {
+      const extras: Extras = {
+        freshMs,
+        ...(tags && { tags }),
+        ...(ownFreshMs !== undefined && { hasOwnTtl: true }),
+        ...(valueText === undefined && { isUndefined: true }),
+        ...(types !== undefined && { types }),
+      }
+      // `tagVersionsOf` looks for the last brace.
+      const members = JSON.stringify(extras).slice(1).replaceAll('{', '\\u007b')
+      return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${needsCodec === true},{${members}]`
+    }
+    const tail = valueText === undefined ? '' : `,${valueText}${needsCodec ? ',true' : ''}`
+    return {
+      text:
+        ownFreshMs === undefined && types === undefined ? `${head(freshMs)}${tail}]` : withExtras(),
+      retainMs: freshMs + staleMs,
+      withTags: withExtras,
+    }
+  }
+
   return {
     values,
     expiredMsOf: (text) => toEntry(parseEntry(subject, text), undefined as Value).expiredMs,
-    async encode(value, loadMs, ownFreshMs) {
-      const isLoaded = loadMs !== undefined
+    encode(value, loadMs, ownFreshMs) {
       const stored = value instanceof AlreadyStored ? value.stored : undefined
-      const isNothing = isLoaded && (value === undefined || value === null)
+      const isNothing = loadMs !== undefined && (value === undefined || value === null)
       const known = isNothing ? { version: currentVersion, value } : stored
       const encoded = known ? toEncoded(known) : encodeValue(value)
-      const { text, types, needsCodec } = encoded instanceof Promise ? await encoded : encoded
-      const valueText = text as string | undefined
-      const isAbsent = isLoaded && types === undefined && (valueText ?? 'null') === 'null'
-      // Add jitter, so that entries that were loaded together do not expire together.
-      const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
-      const freshMs =
-        ownFreshMs ?? Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
-      const staleMs = isAbsent ? 0 : settings.staleMs
-      const head = (fresh: number | string) =>
-        `[${stored?.version ?? currentVersion},${fresh},${staleMs},${Math.round(loadMs ?? 0)}`
-      function withExtras(tags?: TagVersions): string {
-        const extras: Extras = {
-          freshMs,
-          ...(tags && { tags }),
-          ...(ownFreshMs !== undefined && { hasOwnTtl: true }),
-          ...(valueText === undefined && { isUndefined: true }),
-          ...(types !== undefined && { types }),
-        }
-        // `tagVersionsOf` looks for the last brace.
-        const members = JSON.stringify(extras).slice(1).replaceAll('{', '\\u007b')
-        return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${needsCodec === true},{${members}]`
-      }
-      const tail = valueText === undefined ? '' : `,${valueText}${needsCodec ? ',true' : ''}`
-      return {
-        text:
-          ownFreshMs === undefined && types === undefined
-            ? `${head(freshMs)}${tail}]`
-            : withExtras(),
-        retainMs: freshMs + staleMs,
-        withTags: withExtras,
-      }
+      const version = stored?.version ?? currentVersion
+      if (encoded instanceof Promise)
+        return encoded.then((later) => format(later, version, loadMs, ownFreshMs))
+      return format(encoded, version, loadMs, ownFreshMs)
     },
     decode(text) {
       const stored = parseEntry(subject, text)

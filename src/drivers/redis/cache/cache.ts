@@ -11,9 +11,11 @@ import type {
   CacheCapabilities,
   CacheStore,
 } from '../../../core/ports/data/cache-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import {
   batchedLeases,
+  batchLengthMax,
   type LeaseBatches,
   unbatchedLeases,
 } from '../../shared/cache/batched-leases.ts'
@@ -39,53 +41,67 @@ const capabilities: CacheCapabilities = {
 
 /** In these three, KEYS has the value and the lease of each entry. */
 const CLAIM = `
-local answers = {}
+local stored, answers = redis.call('MGET', unpack(KEYS)), {}
 for at = 2, #KEYS, 2 do
-  local value = redis.call('GET', KEYS[at - 1])
+  local value = stored[at - 1]
   local left = value and redis.call('PTTL', KEYS[at - 1]) or 0
   local given = left <= tonumber(ARGV[at + 1]) and redis.call('SET', KEYS[at], ARGV[1], 'NX', 'PX', ARGV[at])
   answers[at / 2] = {value, left, given and 1 or 0}
 end
 return answers`
 const FILL = `
-local time, filled = redis.call('TIME'), {}
+local time, leases, filled, ended = redis.call('TIME'), {}, {}, {}
+for at = 2, #KEYS, 2 do leases[at / 2] = KEYS[at] end
+local tokens = redis.call('MGET', unpack(leases))
 for at = 2, #KEYS, 2 do
   local token, value, retain, needsValue = unpack(ARGV, 2 * at - 3, 2 * at)
   filled[at / 2] = 0
-  if redis.call('GET', KEYS[at]) == token and (needsValue == '0' or redis.call('EXISTS', KEYS[at - 1]) == 1) then
+  if tokens[at / 2] == token and (needsValue == '0' or redis.call('EXISTS', KEYS[at - 1]) == 1) then
     local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) + retain)
     redis.call('SET', KEYS[at - 1], ends .. ' ' .. value, 'PXAT', ends)
-    filled[at / 2] = redis.call('DEL', KEYS[at])
+    filled[at / 2], ended[#ended + 1] = 1, KEYS[at]
   end
 end
+if #ended > 0 then redis.call('DEL', unpack(ended)) end
 return filled`
 const RELEASE = `
 for at = 2, #KEYS, 2 do
   if redis.call('GET', KEYS[at]) == ARGV[at / 2] then redis.call('DEL', KEYS[at]) end
 end`
 
+/** ARGV has the text and the TTL of each entry. */
 const STORE = `
-local time = redis.call('TIME')
-local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2])
-redis.call('SET', KEYS[1], ends .. ' ' .. ARGV[1], 'PXAT', ends)
-redis.call('DEL', KEYS[2])`
+local time, leases = redis.call('TIME'), {}
+for at = 2, #KEYS, 2 do
+  local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[at])
+  redis.call('SET', KEYS[at - 1], ends .. ' ' .. ARGV[at - 1], 'PXAT', ends)
+  leases[at / 2] = KEYS[at]
+end
+redis.call('DEL', unpack(leases))`
 
 /**
- * The change log is the last of KEYS. Its channel and the new entry are the last two of ARGV. Beyond its usual length, it keeps
- * the last 30 seconds and the entry before them, which is the position of a watcher that was idle.
+ * The change log is the last of KEYS. Its channel and `count` new entries are the last of ARGV. Beyond its usual length, it keeps
+ * the last 30 seconds and the entry before them, which is the position of a watcher that was idle. Without an old entry, `XREVRANGE`
+ * would scan the whole log.
  */
-const appendChange = `
-local id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', ${burstChangesMax}, '*', 'keys', ARGV[#ARGV])
+const appendChanges = (count: string): string => `
+local count, id = ${count}, nil
+for at = #ARGV - count + 1, #ARGV do
+  id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', '${burstChangesMax}', '*', 'keys', ARGV[at])
+end
 local surplus = (tonumber(redis.pcall('XLEN', KEYS[#KEYS])) or 0) - ${changesMax}
-if surplus > 0 and surplus % 100 == 0 then
+if surplus > 0 and surplus % 100 < count then
   local before = string.format('%.0f', string.match(id, '%d+') - 30000)
-  local old = redis.call('XREVRANGE', KEYS[#KEYS], before, '-', 'COUNT', 1)[1]
+  local hasOld = redis.call('XRANGE', KEYS[#KEYS], '-', before, 'COUNT', 1)[1]
+  local old = hasOld and redis.call('XREVRANGE', KEYS[#KEYS], before, '-', 'COUNT', 1)[1]
   if old then redis.call('XTRIM', KEYS[#KEYS], 'MINID', '~', old[1], 'LIMIT', surplus) end
 end
 redis.call('EXPIRE', KEYS[#KEYS], 86400)
-redis.pcall('PUBLISH', ARGV[#ARGV - 1], '')`
+redis.pcall('PUBLISH', ARGV[#ARGV - count], '')`
+const appendChange = appendChanges('1')
 
-const PUT = STORE + appendChange
+/** Each key gets an entry of its own, so that the length of the log bounds its memory. */
+const PUT = STORE + appendChanges('#leases')
 const DROP = `redis.call('DEL', unpack(KEYS, 1, #KEYS - 1)) ${appendChange}`
 const READ = `return { redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1]) }`
 const DELETE = `redis.call('DEL', unpack(KEYS))`
@@ -101,6 +117,11 @@ const APPEND = allowOom(appendChange)
 const LAST_POSITION = allowOom(`
 local last = redis.call('XREVRANGE', KEYS[1], '+', '-', 'COUNT', 1)[1]
 if last then return last[1] end ${appendChange} return id`)
+
+interface Put extends CacheKey {
+  readonly value: string
+  readonly retainMs: number
+}
 
 type LogEntry = readonly [id: string, fields: readonly [string, string]]
 
@@ -172,6 +193,34 @@ export function redisCache(
     )
   }
 
+  async function putAll(space: string, puts: readonly Put[]): Promise<undefined> {
+    const keys: string[] = []
+    const values: (string | number)[] = []
+    for (const put of puts) {
+      keys.push(...entryKeys(put))
+      values.push(put.value, put.retainMs)
+    }
+    keys.push(changeLogKey(space))
+    values.push(changeLogKey(space), ...puts.map(({ key }) => JSON.stringify([key])))
+    await connection.script(PUT, keys, values)
+  }
+
+  const putters = new Map<string, (put: Put) => Promise<void>>()
+  function putterOf(space: string): (put: Put) => Promise<void> {
+    const putter =
+      putters.get(space) ??
+      createBatcher<Put, void>({
+        defer: timers.defer,
+        sizeMax: 100,
+        inFlightMax: Number.POSITIVE_INFINITY,
+        weight: { of: ({ value }) => value.length, max: batchLengthMax },
+        send: (puts) => putAll(space, puts).then(() => []),
+        sendAlone: (put) => putAll(space, [put]),
+      })
+    putters.set(space, putter)
+    return putter
+  }
+
   const leases = leaseScripts(connection, random, entryKeys)
   const engine: CacheEngine = {
     capabilities,
@@ -195,14 +244,13 @@ export function redisCache(
       )
     },
     ...(isCluster ? unbatchedLeases(leases) : batchedLeases(timers, leases)),
-    async put(space, key, value, retainMs) {
+    put(space, key, value, retainMs) {
       if (isCluster) {
         return changeInCluster(space, [key], (redisKeys) =>
           connection.script(STORE, redisKeys, [value, retainMs]),
         )
       }
-      const keys = [...entryKeys({ space, key }), changeLogKey(space)]
-      await connection.script(PUT, keys, [value, retainMs, ...changeArguments(space, [key])])
+      return putterOf(space)({ space, key, value, retainMs })
     },
     async drop(space, keys) {
       if (isCluster)

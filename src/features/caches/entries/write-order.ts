@@ -4,11 +4,13 @@
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { DeadlineExceededError, outcomeOf } from '../../../core/errors/errors.ts'
-import { orderByKey } from '../../../core/runtime/lifecycle/calls/key-order.ts'
 import type { CacheContext } from '../context.ts'
 
 /** Each `save` calls the user's code, so these are never merged. */
 export type ChangeKind = 'set' | 'delete' | 'save'
+
+/** It must reject, never throw. */
+type Change<Result> = () => Promise<Result>
 
 /**
  * Call it before any `await`.
@@ -18,7 +20,7 @@ export type ChangeKind = 'set' | 'delete' | 'save'
 export type WriteOrder = <Result>(
   key: string,
   kind: ChangeKind,
-  prepared: Promise<() => Promise<Result>>,
+  prepared: Change<Result> | Promise<Change<Result>>,
 ) => Promise<Result | undefined>
 
 interface Waiting {
@@ -32,6 +34,8 @@ interface Turn {
   readonly changes: Waiting[]
   readonly sinceMs: number
   hasBegun: boolean
+  /** Never rejects. */
+  ended?: Promise<void>
   next?: Turn
   /** Why the turn before it has failed. */
   blockedBy?: unknown
@@ -48,7 +52,6 @@ export function createWriteOrder(
   onSkipped: (key: string) => void,
 ): WriteOrder {
   const { clock } = node.runtime
-  const inOrder = orderByKey()
   const lastTurns = new Map<string, Turn>()
 
   async function applyLastValid(
@@ -93,23 +96,49 @@ export function createWriteOrder(
       }
     } catch (error) {
       for (const { reject } of turn.changes) reject(error)
-      if (turn.next) turn.next.blockedBy = turn.blockedBy ?? error
+      blockNext(turn, error)
     }
+    end(key, turn)
+  }
+
+  function blockNext(turn: Turn, error: unknown): void {
+    if (turn.next) turn.next.blockedBy = turn.blockedBy ?? error
+  }
+
+  function end(key: string, turn: Turn): void {
     if (!turn.next) lastTurns.delete(key)
   }
 
-  return (key, kind, prepared) =>
-    new Promise((resolve, reject) => {
+  /** The usual case, in which the change waits for nothing. */
+  function applyNow<Result>(key: string, kind: ChangeKind, apply: Change<Result>): Promise<Result> {
+    const turn: Turn = { kind, changes: [], sinceMs: 0, hasBegun: true }
+    lastTurns.set(key, turn)
+    const applying = apply()
+    turn.ended = applying.then(
+      () => end(key, turn),
+      (error: unknown) => {
+        if (outcomeOf(error) !== 'invalid') blockNext(turn, error)
+        end(key, turn)
+      },
+    )
+    return applying
+  }
+
+  return (key, kind, given) => {
+    const last = lastTurns.get(key)
+    if (last === undefined && typeof given === 'function') return applyNow(key, kind, given)
+    return new Promise((resolve, reject) => {
+      const prepared = Promise.resolve(given)
       prepared.catch(reject)
       const change = { prepared, resolve, reject } as Waiting
-      const last = lastTurns.get(key)
       if (last?.kind === kind && kind !== 'save' && !last.hasBegun) {
         last.changes.push(change)
         return
       }
-      const turn = { kind, changes: [change], sinceMs: clock.monotonicMs(), hasBegun: false }
+      const turn: Turn = { kind, changes: [change], sinceMs: clock.monotonicMs(), hasBegun: false }
       if (last) last.next = turn
       lastTurns.set(key, turn)
-      void inOrder(key, () => run(key, turn))
+      turn.ended = last?.ended?.then(() => run(key, turn)) ?? run(key, turn)
     })
+  }
 }

@@ -122,16 +122,16 @@ export function createWriter<Value>(
       const tagKeys = options?.tags === undefined ? [] : toTagKeys(node.runtime, name, options.tags)
       if (!write) {
         const encoding = entries.encode(value, undefined, freshMs)
-        const setting = inOrder(
-          storedKey,
-          'set',
-          encoding.then(
-            (entry) => () =>
-              put(storedKey, entry, [...tagKeys, ...spellingTags(node.runtime, mappings, key)]),
-          ),
-        )
+        const toChange = (entry: EncodedEntry) => () =>
+          put(storedKey, entry, [...tagKeys, ...spellingTags(node.runtime, mappings, key)])
+        const prepared = encoding instanceof Promise ? encoding.then(toChange) : toChange(encoding)
+        const setting = inOrder(storedKey, 'set', prepared)
         storing.set(setting, tagKeys)
-        return setting.finally(() => storing.delete(setting))
+        try {
+          return await setting
+        } finally {
+          storing.delete(setting)
+        }
       }
       if (freshMs !== undefined || tagKeys.length > 0) {
         throw new InvalidArgumentError(
@@ -155,11 +155,7 @@ export function createWriter<Value>(
     async take(key) {
       const storedKey = requireKey(key)
       if (!write) {
-        const removing = inOrder(
-          storedKey,
-          'delete',
-          Promise.resolve(() => remove(storedKey)),
-        )
+        const removing = inOrder(storedKey, 'delete', () => remove(storedKey))
         return (await removing) ?? { leftMs: 0 }
       }
       // With `save`, every change ends in a removal, so only those of the journal need an order. A write-through `save` may
