@@ -19,13 +19,14 @@ const numberBefore = (log: string, part: string, timeUs: string, newest: string)
 export interface LogAccess {
   readonly connection: MysqlConnection
   readonly logs: LogHandles
-  /** Wakes the readers in this process, so that they need not wait for their next poll. */
-  notify(log: string): void
 }
 
 export const formatPosition = (number: NumericColumn): Position => String(number).padStart(16, '0')
 
 interface EntryRow {
+  /** The index of the request. */
+  readonly question: NumericColumn
+  readonly newest: NumericColumn
   readonly seq: NumericColumn
   readonly appended: NumericColumn
   readonly id: string
@@ -39,11 +40,10 @@ const newestStatement = `select newest as seq ${fromPartition}`
 const nowStatement = `select timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) as now_us`
 const atStatement = `select ${numberBefore('?', '?', 'cast(? as signed)', 'newest')} as seq ${fromPartition}`
 
-export function mysqlLogEntries({
-  connection,
-  logs,
-  notify,
-}: LogAccess): Omit<LogEntries, 'declare' | 'listen'> {
+export function mysqlLogEntries(
+  { connection, logs }: LogAccess,
+  onAppended: (log: string, partitions: readonly number[]) => void,
+): Omit<LogEntries, 'declare' | 'listen'> {
   async function appendPacket(
     log: string,
     entries: readonly (LogEntry & { readonly partition: number })[],
@@ -63,7 +63,7 @@ export function mysqlLogEntries({
       ),
     )
     const before = new Map(ends.map(({ part, newest }) => [part, newest]))
-    notify(log)
+    onAppended(log, [...counts.keys()])
     return rows.map(({ p, n }) => formatPosition(Number(before.get(p)) + n))
   }
 
@@ -110,16 +110,14 @@ export function mysqlLogEntries({
         sizeMax,
       ])
       return logs.use(log, async (handle) => {
-        const resultSets = await handle.call<unknown[]>(
+        const resultSets = await handle.call<(readonly EntryRow[])[]>(
           connection,
           'holdfast_log_read_verified',
           JSON.stringify(requestRows),
         )
         const pages = new Map<number, readonly EntryRow[]>()
-        for (let index = 0; index < resultSets.length; index += 2) {
-          const [{ question }] = resultSets[index] as [{ question: NumericColumn }]
-          pages.set(Number(question), resultSets[index + 1] as readonly EntryRow[])
-        }
+        for (const rows of resultSets)
+          pages.set(Number(rows[0]?.question), rows[0]?.id === null ? [] : rows)
         return requests.map(({ partition, after }, index) => {
           const rows = pages.get(index)
           const last = rows?.at(-1)
@@ -154,7 +152,8 @@ export function mysqlLogEntries({
 function toPage(after: Position, rows: readonly EntryRow[] | undefined): PageResponse {
   const entries = rows?.map(parseEntry) ?? []
   const missed = rows !== undefined && Number(rows[0]?.seq) !== Number(after) + 1
-  return { entries, next: entries.at(-1)?.position ?? after, missed }
+  const isLast = rows?.some(({ seq, newest }) => Number(seq) === Number(newest)) === true
+  return { entries, next: entries.at(-1)?.position ?? after, missed, isLast }
 }
 
 function parseEntry({ seq, appended, id, lane, headers, body }: EntryRow): StoredEntry {

@@ -70,7 +70,12 @@ async function renewAll(urgent: MysqlStatements, renewals: readonly Renewal[]): 
   return renewals.map((_, n) => balanced.has(n))
 }
 
-export function mysqlLogGroups({ connection, logs, notify }: LogAccess, timers: Timers): LogGroups {
+/** @param notify wakes the members in this process, so that they need not wait for their next poll. */
+export function mysqlLogGroups(
+  { connection, logs }: LogAccess,
+  notify: (log: string) => void,
+  timers: Timers,
+): LogGroups {
   const { urgent } = connection
   const renew = createPollBatcher<Renewal, boolean>(timers, (all) => renewAll(urgent, all))
   return {

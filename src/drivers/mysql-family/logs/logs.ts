@@ -9,7 +9,7 @@
  */
 import type { LogCapabilities } from '../../../core/ports/log-store.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
-import type { ClosableLogStore, LogEngine } from '../../shared/logs/log-engine.ts'
+import type { ClosableLogStore, LogEngine, LogListener } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
 import { polledChanges } from '../../shared/polling/polled-changes.ts'
 import type { MysqlConnection } from '../client.ts'
@@ -52,16 +52,23 @@ export function mysqlLogs(
   const entries = changesOf(entriesPoll)
   const members = changesOf(membersPoll)
 
+  /** The appends of this process wake only the readers of their partitions. */
+  const listeners = new Map<string, LogListener>()
+  const onAppended = (log: string, partitions: readonly number[]): void =>
+    listeners.get(log)?.entries(partitions)
+
   const engine: LogEngine = {
     capabilities,
     isPolled: true,
-    ...mysqlLogEntries({ connection, logs, notify: entries.notify }),
-    ...mysqlLogGroups({ connection, logs, notify: members.notify }, runtime.timers),
+    ...mysqlLogEntries({ connection, logs }, onAppended),
+    ...mysqlLogGroups({ connection, logs }, members.notify, runtime.timers),
     declare: logs.declare,
     listen(log, listener) {
+      listeners.set(log, listener)
       const endEntries = entries.watch(log, () => listener.entries())
       const endMembers = members.watch(log, () => listener.members())
       return () => {
+        listeners.delete(log)
         endEntries()
         endMembers()
       }

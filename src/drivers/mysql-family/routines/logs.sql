@@ -85,7 +85,8 @@ begin
 end
 ;
 
--- Returns two result sets for each request whose partition has new entries: the request's index, and the entries.
+-- Returns a result set for each request whose partition has new entries. If retention has deleted them all, it has one
+-- row without an entry.
 create procedure if not exists holdfast_log_read(
   in_log int,
   in_questions longtext character set utf8mb4 collate utf8mb4_0900_bin
@@ -143,11 +144,12 @@ begin
           end if;
         end if;
       end while;
-      select one_n - 1 as question;
-      select seq, appended, id, lane, headers, body
-        from holdfast_log_entry force index (primary)
-        where log = in_log and part = one_p and seq > one_a and seq <= page_end
-        order by seq;
+      select one_n - 1 as question, one_newest as newest, e.seq, e.appended, e.id, e.lane, e.headers, e.body
+        from holdfast_log l
+        left join holdfast_log_entry e force index (primary)
+          on e.log = in_log and e.part = one_p and e.seq > one_a and e.seq <= page_end
+        where l.id = in_log
+        order by e.seq;
     end loop;
     close one_cursor;
   end;
