@@ -2,9 +2,9 @@
  * What each stable feature costs beside the bare engine, in processor time of client and server for one key. Linux only.
  *
  *   npm run build && node bench/corners/run.mjs [--engines SQLite,Postgres,MySQL,Redis] [--only REGEXP] [--callers 1,32]
- *     [--bytes 100,100000] [--ms 300] [--rounds 3] [--build FOLDER]
+ *     [--bytes 100,100000] [--ms 300] [--rounds 3] [--warm 1500] [--build FOLDER]
  *
- * The two take turns in slices of `--ms`, after a warm-up of as many slices. A row has the medians. `--engines` also knows MariaDB.
+ * The two take turns in slices of `--ms`, after a warm-up of `--warm` ms each. A row has the medians. `--engines` also knows MariaDB.
  */
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -22,6 +22,7 @@ const flags = parseArgs({
     bytes: text('100,100000'),
     ms: text('300'),
     rounds: text('3'),
+    warm: text('1500'),
     build: text(resolve(import.meta.dirname, '../..')),
   },
 }).values
@@ -37,10 +38,10 @@ function orderOf(bytes) {
 }
 
 let lastKey = 0
-async function runSlice(call, callers, keysPerCall) {
+async function runSlice(call, callers, keysPerCall, durationMs) {
   const before = readMeters()
   const firstKey = lastKey
-  const endMs = performance.now() + Number(flags.ms)
+  const endMs = performance.now() + Number(durationMs)
   async function caller() {
     do await call(Array.from({ length: keysPerCall }, () => `key-${++lastKey}`))
     while (performance.now() < endMs)
@@ -63,12 +64,12 @@ async function measure(engine, { open, bare, keys = 1 }, callers, value) {
     },
   ]
   const slices = [[], []]
-  const rounds = Number(flags.rounds)
-  for (let round = 0; round < 2 * rounds; round += 1)
+  for (const one of contestants) await runSlice(one, callers, keys, flags.warm)
+  for (let round = 0; round < Number(flags.rounds); round += 1)
     for (const [index, one] of contestants.entries())
-      slices[index].push(await runSlice(one, callers, keys))
+      slices[index].push(await runSlice(one, callers, keys, flags.ms))
   await node.stop()
-  return slices.map((all) => (meter) => median(all.slice(rounds).map((slice) => slice[meter])))
+  return slices.map((all) => (meter) => median(all.map((slice) => slice[meter])))
 }
 
 function* cases(engineName) {

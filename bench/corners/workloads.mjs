@@ -20,7 +20,9 @@ function delivery(consumer, value, send) {
 
 /** The same route is timed without middleware, and counts as part of the bare engine. */
 function route(value, ...middleware) {
-  const app = new Hono().post('/', ...middleware, async (c) => c.json(await c.req.json()))
+  const app = new Hono().post('/', ...middleware, async (c) =>
+    c.json((await c.req.json()).customer),
+  )
   const body = JSON.stringify(value)
   return async (key) => {
     const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': key }
@@ -189,15 +191,15 @@ export const workloads = {
     },
   },
   idempotency: {
-    bare: 'increment write',
+    bare: 'increment increment',
     hasValue: true,
     open({ node, api, value }) {
       const charges = api.idempotency(node, 'charges', { ttlMs })
-      return (key) => charges.run(key, value, () => value)
+      return (key) => charges.run(key, value, () => key)
     },
   },
   'idempotent middleware': {
-    bare: 'route increment write',
+    bare: 'route increment increment',
     hasValue: true,
     open: ({ node, api, value }) =>
       route(value, api.idempotent(api.idempotency(node, 'requests', { ttlMs }))),
