@@ -194,8 +194,8 @@ export const blindDrivers = [
     'postgres-prefix-is-pattern',
     'postgresRegistry',
     'postgres/registry-statements.ts',
-    'starts_with(e.key, $2)',
-    "e.key like $2 || '%'",
+    'starts_with(e.key, asked.prefix)',
+    "e.key like asked.prefix || '%'",
     'a prefix is read as a pattern',
   ),
   mutant(
