@@ -47,7 +47,7 @@ const lazyEntriesOfJobs = {
  * constant does not load a whole feature.
  */
 const borrowers = entryFiles.filter((path) =>
-  /^api.(express|fastify|hono|cli|drivers.(cluster|etcd|nats|opensearch|zookeeper)|observability|primitives|protocol-hosts|resilience|runtime)\b/.test(
+  /^api.(express|fastify|hono|cli|drivers.(cluster|etcd|mariadb|mysql|nats|opensearch|zookeeper)|observability|primitives|protocol-hosts|resilience|runtime)\b/.test(
     path,
   ),
 )
