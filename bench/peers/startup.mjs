@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import path from 'node:path'
+import { mysqlServer } from 'holdfast/testing/engines'
 import { bench, now, redisServer, root } from './lib.mjs'
 
 // Node loads the chunks of the complete build, which a build for tests lacks.
@@ -9,6 +10,9 @@ const builder = path.join(import.meta.dirname, '../../scripts/build/build.mjs')
 execFileSync(process.execPath, [builder, '--if-stale', '--complete'])
 
 const server = await redisServer()
+const mysql = await mysqlServer({
+  settings: { 'innodb-flush-log-at-trx-commit': '1', 'sync-binlog': '1' },
+})
 const newFile = () => path.join(root, `${randomUUID()}.db`)
 const program = (name, file, argument = () => '') => ({
   name,
@@ -32,7 +36,9 @@ await bench({
     program('holdfast on a new file', 'holdfast.mjs', newFile),
     program('holdfast', 'holdfast.mjs', () => path.join(root, 'kept.db')),
     program('ioredis with redlock', 'redlock.mjs', () => server.port),
+    program('holdfast on MySQL', 'holdfast-mysql.mjs', () => mysql.url),
+    program('mysql2', 'mysql2.mjs', () => mysql.url),
   ],
   measures: [{ metric: 'one-lock', unit: 'ms', better: 'lower', run }],
 })
-await server.stop()
+await Promise.all([server.stop(), mysql.stop()])
