@@ -11,7 +11,6 @@ import { addBackOffice } from './back-office.ts'
 import { httpServer, shopApp } from './http.ts'
 import { releases } from './releases.ts'
 import { routes } from './routes.ts'
-import { simulatedCustomers } from './simulated-customers.ts'
 import { openGateway } from './start.ts'
 import { stockFile } from './stock-database.ts'
 import { addVisits } from './visits.ts'
@@ -27,12 +26,14 @@ await serviceProcess(async (context) => {
     moreChecks: machineChecks(here.dataFolder),
   })
   const canary = releases(node, here.dataFolder)
-  await node.start()
   const app = shopApp()
   if (here.tracers?.length) app.use(traced(node))
   addBackOffice(app, node, canary, here.dataFolder)
   const server = await httpServer(addVisits(routes(api, app), node))
   context.onStop(server.close)
-  if (process.env.SHOP_CUSTOMERS === 'on') context.onStop(simulatedCustomers(server.address))
+  const hasCustomers = process.env.SHOP_CUSTOMERS === 'on'
+  const startDemo = hasCustomers && (await import('./demo.ts')).addDemo(node, server.address)
+  await node.start()
+  if (startDemo) context.onStop(await startDemo())
   return { httpAddress: server.address }
 })

@@ -1,9 +1,9 @@
 /**
- * Product search over the catalog. The catalog is code, so each instance writes it into the index before its first search;
- * writing it again does no harm.
+ * Product search. The index follows the table `stock`, so it knows what is sold out. The simulated shop has no table to follow,
+ * so there each instance writes the catalog into the index before its first search; writing it again does no harm.
  */
 import type { HoldfastNode } from 'holdfast'
-import { type Found, type SearchIndex, searchIndex } from 'holdfast/data'
+import { type Found, type SearchIndex, searchIndex, type TableChanges } from 'holdfast/data'
 import { z } from 'zod'
 import { descriptionOf, inChinese, priceCents, skus } from '../shared/catalog.ts'
 
@@ -14,6 +14,10 @@ const schema = z.object({
   // The documents of generation 1 lack these.
   chineseName: z.string().optional(),
   scent: z.string().optional(),
+  // Those of generation 2 lack these.
+  /** The category in both languages. A keyword is for filters, and no text finds it. */
+  categoryWords: z.string().optional(),
+  inStock: z.boolean().optional(),
 })
 export type Listing = z.infer<typeof schema>
 
@@ -38,20 +42,30 @@ const sorts = {
   'price-desc': { priceCents: 'desc' },
 } as const
 
-export function productSearch(node: HoldfastNode): ProductSearch {
+export interface StockSource {
+  readonly changes: TableChanges
+  isInStock(sku: string, signal: AbortSignal): Promise<boolean>
+}
+
+export function productSearch(node: HoldfastNode, stock?: StockSource): ProductSearch {
   let filling: Promise<SearchIndex<Listing>> | undefined
   return async (query) => {
-    filling ??= filledIndex(node).catch((error: unknown) => {
+    filling ??= filledIndex(node, stock).catch((error: unknown) => {
       filling = undefined
       throw error
     })
-    return findProducts(await filling, query)
+    const index = await filling
+    if ((query.sort ?? 'relevance') === 'relevance') return findProducts(index, query, 'best')
+    // Partial matches follow the full ones, each in their own order, which would break an order by price.
+    const found = await findProducts(index, query, 'all')
+    return found.total > 0 ? found : findProducts(index, query, 'best')
   }
 }
 
 async function findProducts(
   index: SearchIndex<Listing>,
   query: ProductQuery,
+  match: 'all' | 'best',
 ): Promise<Found<Listing>> {
   const { q = '', sort = 'relevance', after } = query
   const chosen = facets.filter((facet) => query[facet]?.length)
@@ -59,6 +73,7 @@ async function findProducts(
     Object.fromEntries(names.map((facet) => [facet, { any: query[facet] ?? [] }]))
   const [found, ...others] = await Promise.all([
     index.find(q, {
+      match,
       prefix: true,
       where: filtersOf(chosen),
       sort: sorts[sort],
@@ -69,7 +84,7 @@ async function findProducts(
     // A facet is counted without its own filter, so that its other values can still be chosen.
     ...chosen.map((facet) => {
       const where = filtersOf(chosen.filter((other) => other !== facet))
-      return index.find(q, { prefix: true, where, facets: [facet] })
+      return index.find(q, { match, prefix: true, where, facets: [facet] })
     }),
   ])
   return { ...found, facets: Object.assign({}, found.facets, ...others.map((one) => one.facets)) }
@@ -78,24 +93,51 @@ async function findProducts(
 function listingOf(sku: string): Listing {
   const { name, category } = descriptionOf(sku)
   const [scent] = name.split(' ')
-  return { name, category, priceCents: priceCents(sku), chineseName: inChinese(name), scent }
+  return {
+    name,
+    category,
+    priceCents: priceCents(sku),
+    chineseName: inChinese(name),
+    scent,
+    categoryWords: `${category} ${inChinese(category)}`,
+  }
 }
 
-async function filledIndex(node: HoldfastNode): Promise<SearchIndex<Listing>> {
+async function loadListings(stock: StockSource, changed: readonly string[], signal: AbortSignal) {
+  const listings = changed
+    .filter((sku) => skus.includes(sku))
+    .map(
+      async (sku) =>
+        [sku, { ...listingOf(sku), inStock: await stock.isInStock(sku, signal) }] as const,
+    )
+  return new Map(await Promise.all(listings))
+}
+
+async function filledIndex(
+  node: HoldfastNode,
+  stock: StockSource | undefined,
+): Promise<SearchIndex<Listing>> {
   const index = searchIndex(node, 'products', {
-    // A data folder of 0.5 has generation 1, with fewer fields.
-    generation: 2,
+    // A data folder of 0.5 has generation 1, and one of 0.6 generation 2, with fewer fields.
+    generation: 3,
     language: 'english',
     schema,
     fields: {
       name: 'text',
       chineseName: 'text',
+      categoryWords: 'text',
       category: 'keyword',
       scent: 'keyword',
       priceCents: 'number',
     },
+    ...(stock && {
+      source: {
+        changes: stock.changes,
+        load: (changed, { signal }) => loadListings(stock, changed, signal),
+      },
+    }),
   })
-  await Promise.all(skus.map((sku) => index.set(sku, listingOf(sku))))
+  if (stock === undefined) await Promise.all(skus.map((sku) => index.set(sku, listingOf(sku))))
   await index.ready({ timeoutMs: 20_000 })
   return index
 }

@@ -9,6 +9,8 @@ import { upstream } from 'holdfast/services'
 import { skus } from '../shared/catalog.ts'
 
 const everyMs = 500
+/** One customer in so many also searches. */
+const searchEvery = 10
 
 /** @returns stops them. */
 export function simulatedCustomers(address: string): () => Promise<void> {
@@ -18,10 +20,17 @@ export function simulatedCustomers(address: string): () => Promise<void> {
   const stopping = new AbortController()
   const { signal } = stopping
 
+  async function look(path: string): Promise<void> {
+    await (await shop.fetch(path)).arrayBuffer()
+  }
+
   async function order(): Promise<void> {
     // `u1` is the visitor of the page. One order in 25 has no account, and is compensated.
     const userId = randomInt(25) === 0 ? 'nobody' : `u${randomInt(2, 101)}`
-    const items = [{ sku: skus[randomInt(skus.length)], quantity: randomInt(1, 3) }]
+    const sku = skus[randomInt(skus.length)] ?? ''
+    const items = [{ sku, quantity: randomInt(1, 3) }]
+    // A few products get most looks, as in any shop.
+    await look(`/api/catalogue/${randomInt(4) === 0 ? sku : skus[randomInt(3)]}`)
     const response = await shop.fetch('/api/orders', {
       method: 'POST',
       // The key makes a retry safe.
@@ -33,8 +42,10 @@ export function simulatedCustomers(address: string): () => Promise<void> {
   }
 
   async function run(): Promise<void> {
-    while (await sleep(everyMs, true, { signal }).catch(() => false)) {
-      await order().catch((error: unknown) => console.error('a simulated order failed:', error))
+    const report = (error: unknown): void => console.error('a simulated customer failed:', error)
+    for (let visits = 0; await sleep(everyMs, true, { signal }).catch(() => false); visits += 1) {
+      await order().catch(report)
+      if (visits % searchEvery === 0) await look('/api/search?q=candle').catch(report)
     }
   }
 

@@ -42,13 +42,16 @@ export async function openGateway(
   const retention = retentionOf(context.environment)
   const stock = client(node, inventory, callOptions)
   // The simulated shop gives the gateway no database.
-  const follows = context.drivers?.database
-    ? [tableChanges(node, 'stock', { table: 'stock', key: 'sku' })]
-    : []
+  const changes =
+    context.drivers?.database && tableChanges(node, 'stock', { table: 'stock', key: 'sku' })
+  async function isInStock(sku: string, signal: AbortSignal): Promise<boolean> {
+    const level = await stock.level({ sku }, { signal })
+    return level !== null && level.available > 0
+  }
   const api = apiOf({
     order: client(node, order, { ...callOptions, balancer: consistentHash() }),
     inventory: stock,
-    catalogue: catalogue(node, stock, follows),
+    catalogue: catalogue(node, stock, changes ? [changes] : []),
     account: client(node, account, callOptions),
     giftCards: client(node, giftCards, { ...callOptions, timeoutMs: 10_000 }),
     refunds: client(node, refunds, callOptions),
@@ -59,7 +62,7 @@ export async function openGateway(
     }),
     newId: () => random.id('request'),
     hash,
-    search: productSearch(node),
+    search: productSearch(node, changes && { changes, isInStock }),
     invariants: audit(clock, observer, async (nowMs) => {
       books ??= await openBooks(node, context)
       return [

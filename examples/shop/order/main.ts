@@ -10,9 +10,10 @@ import { startOrder } from './start.ts'
 await serviceProcess(async (context) => {
   const customers = process.env.SHOP_CUSTOMERS
   const wholesale = customers === undefined ? undefined : await import('../wholesale/start.ts')
+  const ledger = customers === 'on' ? await wholesale?.openLedger(context) : undefined
   await startOrder(await onThisMachine(context), (node, parts, served) => {
     serveIncidents(node, parts, served)
-    wholesale?.addWholesale(node, customers === 'on' && context.instance === 'order-1')
+    wholesale?.addWholesale(node, ledger)
   })
   return {}
 })

@@ -2,14 +2,14 @@
 import { useState } from 'preact/hooks'
 import type { ExportView } from '../office/contract.ts'
 import type { RefundView } from '../shared/contracts.ts'
-import { Actions, money, Panel, Table } from './parts.tsx'
-import { ask, pause, pendingRefunds } from './requests.ts'
+import { Actions, money, OrderLink, Panel, Table } from './parts.tsx'
+import { ask, askOnce, pause, pendingRefunds } from './requests.ts'
 import { order, sentenceOf } from './storefront.tsx'
 
 async function requestRefund(): Promise<string> {
   const { orderId, ...end } = await order('u1', 'sku-002')
   if (end.status !== 'confirmed') return sentenceOf(end)
-  await ask('refunds', { orderId })
+  await askOnce('refunds', { orderId })
   return 'Requested.'
 }
 
@@ -28,7 +28,7 @@ const decide = (approved: boolean) => async (): Promise<string> => {
 
 export function Refunds() {
   return (
-    <Panel title="Refunds" by={['workflow', 'processes']}>
+    <Panel title="Refunds" by={['workflow', 'workflows']}>
       <p>
         A refund reserves the money and waits up to three days for your decision. Kill the office in
         the meantime, and it still waits.
@@ -41,10 +41,9 @@ export function Refunds() {
         }}
       />
       <Table
-        head={['Refund', 'Order', 'Reserved']}
-        rows={pendingRefunds.value.answer?.map(({ refundId, orderId, cents }) => [
-          refundId.slice(0, 10),
-          orderId.slice(0, 10),
+        head={['Order', 'Reserved']}
+        rows={pendingRefunds.value.answer?.map(({ orderId, cents }) => [
+          <OrderLink key={orderId} id={orderId} />,
           cents === undefined ? '' : money(cents),
         ])}
       />
@@ -55,7 +54,7 @@ export function Refunds() {
 export function Export() {
   const [view, setView] = useState<ExportView>()
   async function run(): Promise<string> {
-    const { id } = await ask<{ id: string }>('admin/exports', {})
+    const { id } = await askOnce<{ id: string }>('admin/exports', {})
     for (; ; await pause(200)) {
       const found = await ask<ExportView>(`admin/exports/${id}`)
       setView(found)
@@ -66,7 +65,7 @@ export function Export() {
   }
   const isDone = view?.status === 'completed'
   return (
-    <Panel title="Export" by={['job', 'processes']}>
+    <Panel title="Export" by={['job', 'jobs']}>
       <p>A job writes the confirmed orders to a CSV file, and this page follows its progress.</p>
       <Actions actions={{ 'Export the orders': run }} />
       {view && (

@@ -4,7 +4,7 @@ import { render } from 'preact'
 import { Revenue, SalesReport, Segments } from './analytics.tsx'
 import { Incidents } from './incidents.tsx'
 import { Export, Refunds } from './office.tsx'
-import { Actions, Panel, Table } from './parts.tsx'
+import { Actions, OrderLink, Panel, Table } from './parts.tsx'
 import { Photos } from './photos.tsx'
 import { ask, audit, overview } from './requests.ts'
 import { Search } from './search.tsx'
@@ -13,7 +13,7 @@ import { Checkout, crowdOrders, GiftCards, isCrowded, order, sentenceOf } from '
 function Supplier() {
   const buy = () => order('u1', 'sku-006').then(sentenceOf)
   return (
-    <Panel title="Supplier" by={['webhooks', 'logs']}>
+    <Panel title="Supplier" by={['webhooks', 'webhooks']}>
       <p>A supplier ships the candles, and gets a signed webhook for each sale.</p>
       <Actions
         actions={{
@@ -25,7 +25,7 @@ function Supplier() {
         head={['Order', 'Candles', 'Attempts', 'Webhook']}
         rows={overview.value.answer?.shipments.map(
           ({ orderId, candles, attempts = 0, status = '', answer }) => [
-            orderId.slice(0, 10),
+            <OrderLink key={orderId} id={orderId} />,
             candles,
             attempts,
             answer ? `${status} (${answer})` : status,

@@ -24,35 +24,43 @@ export function Panel(props: {
   )
 }
 
-/** A button for each action, and the sentence that the last one ended with. */
-export function Actions({
-  actions,
-}: {
-  readonly actions: Readonly<Record<string, () => Promise<ComponentChildren>>>
-}) {
+/** The id is whole, because the console's search needs all of it. */
+export function OrderLink({ id, label }: { readonly id: string; readonly label?: string }) {
+  return (
+    <a href={`/#/work/saga/place-order/${encodeURIComponent(id)}`} target="console">
+      {label} <span class="id">{id}</span>
+    </a>
+  )
+}
+
+type Action = () => Promise<ComponentChildren>
+
+/** Runs one action at a time. `outcome` is the sentence that the last one ended with. */
+export function useAction() {
   const [state, setState] = useState<{ text?: ComponentChildren; isBusy?: true; hasFailed?: true }>(
     {},
   )
-  function run(action: () => Promise<ComponentChildren>): void {
+  function run(action: Action): void {
     setState({ isBusy: true, text: 'Working …' })
     action().then(
       (text) => setState({ text }),
       ({ message }) => setState({ text: message, hasFailed: true }),
     )
   }
+  const outcome = <output class={state.hasFailed ? 'bad' : ''}>{state.text}</output>
+  return { outcome, isBusy: state.isBusy ?? false, run }
+}
+
+export function Actions({ actions }: { readonly actions: Readonly<Record<string, Action>> }) {
+  const { outcome, isBusy, run } = useAction()
   return (
     <div class="row">
       {Object.entries(actions).map(([label, action]) => (
-        <button
-          key={label}
-          type="button"
-          disabled={state.isBusy ?? false}
-          onClick={() => run(action)}
-        >
+        <button key={label} type="button" disabled={isBusy} onClick={() => run(action)}>
           {label}
         </button>
       ))}
-      <output class={state.hasFailed ? 'bad' : ''}>{state.text}</output>
+      {outcome}
     </div>
   )
 }
@@ -62,7 +70,7 @@ export function Table({
   rows = [],
 }: {
   readonly head: readonly string[]
-  readonly rows: readonly (readonly (string | number)[])[] | undefined
+  readonly rows: readonly (readonly ComponentChildren[])[] | undefined
 }) {
   if (rows.length === 0) return null
   return (
@@ -75,8 +83,8 @@ export function Table({
         </tr>
       </thead>
       <tbody>
-        {rows.map((row) => (
-          <tr key={row[0]}>
+        {rows.map((row, number) => (
+          <tr key={number}>
             {head.map((name, index) => (
               <td key={name}>{row[index]}</td>
             ))}

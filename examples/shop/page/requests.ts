@@ -4,20 +4,54 @@ import type { InvariantReport } from '../audit/books.ts'
 import type { Overview } from '../gateway/back-office.ts'
 import type { RefundView } from '../shared/contracts.ts'
 
+/** A failure with what the shop knows of its effect. */
+class RequestError extends Error {
+  readonly outcome: string
+
+  constructor(message: string, outcome: string, options?: ErrorOptions) {
+    super(message, options)
+    this.outcome = outcome
+  }
+}
+
+const newKey = (): string => crypto.getRandomValues(new Uint32Array(4)).join('-')
+
 /** A POST if there is a body. @throws the shop's own message. */
-export async function ask<Answer>(path: string, body?: object): Promise<Answer> {
-  const key = crypto.getRandomValues(new Uint32Array(4)).join('-')
-  const response = await fetch(
-    `/api/${path}`,
-    body && {
-      method: 'POST',
-      headers: { 'idempotency-key': key, prefer: 'wait=10' },
-      body: body instanceof Blob ? body : JSON.stringify(body),
-    },
-  )
-  const answer = await response.json()
+export async function ask<Answer>(path: string, body?: object, key = newKey()): Promise<Answer> {
+  const post = body && {
+    method: 'POST',
+    headers: { 'idempotency-key': key, prefer: 'wait=10' },
+    body: body instanceof Blob ? body : JSON.stringify(body),
+  }
+  const [response, answer] = await fetch(`/api/${path}`, post)
+    .then(async (received) => [received, await received.json()] as const)
+    .catch((cause: unknown) => {
+      throw new RequestError('The shop did not answer', 'unknown', { cause })
+    })
   if (response.ok) return answer
-  throw new Error(`${response.status}: ${answer.error.message ?? answer.error.code}`)
+  const { message, code, outcome = 'unknown' } = answer.error
+  throw new RequestError(`${response.status}: ${message ?? code}`, outcome)
+}
+
+/**
+ * For a request that must not take effect twice. Its idempotency key is kept until the shop has answered, also over a reload,
+ * so that pressing the button again repeats the request and makes no second one.
+ */
+export async function askOnce<Answer>(path: string, body: object): Promise<Answer> {
+  const request = `${path} ${JSON.stringify(body)}`
+  const key = sessionStorage.getItem(request) ?? newKey()
+  sessionStorage.setItem(request, key)
+  try {
+    const answer = await ask<Answer>(path, body, key)
+    sessionStorage.removeItem(request)
+    return answer
+  } catch (error) {
+    const { message, outcome } = error as RequestError
+    if (outcome === 'invalid') sessionStorage.removeItem(request)
+    if (outcome !== 'unknown') throw error
+    const advice = 'It may have gone through. Press again to find out: it is not done twice.'
+    throw new RequestError(`${message}. ${advice}`, outcome, { cause: error })
+  }
 }
 
 export const pause = (ms: number): Promise<void> =>

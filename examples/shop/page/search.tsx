@@ -3,17 +3,38 @@ import type { Found } from 'holdfast/data'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Facet, Listing, ProductQuery } from '../gateway/product-search.ts'
 import { inChinese } from '../shared/catalog.ts'
-import { money, Panel } from './parts.tsx'
+import { money, Panel, useAction } from './parts.tsx'
 import { ask } from './requests.ts'
+import { buy } from './storefront.tsx'
 
 type Results = Found<Listing>
 
+const sorts = [
+  ['relevance', 'Best match'],
+  ['price-asc', 'Lowest price'],
+  ['price-desc', 'Highest price'],
+] as const
+
+function toParameters(query: ProductQuery): string {
+  const pairs = Object.entries(query).flatMap(([name, values = []]) =>
+    [values].flat().map((one) => [name, one]),
+  )
+  return new URLSearchParams(pairs).toString()
+}
+
+/** The address keeps the search over a reload, but not its page: a cursor ends with its generation of the index. */
+function queryInAddress(): ProductQuery {
+  const parameters = new URLSearchParams(location.search)
+  return {
+    q: parameters.get('q') ?? undefined,
+    sort: sorts.find(([sort]) => sort === parameters.get('sort'))?.[0],
+    category: parameters.getAll('category'),
+    scent: parameters.getAll('scent'),
+  }
+}
+
 function useResults(query: ProductQuery) {
-  const parameters = new URLSearchParams(
-    Object.entries(query).flatMap(([name, values = []]) =>
-      [values].flat().map((one) => [name, one]),
-    ),
-  ).toString()
+  const parameters = toParameters(query)
   const [answer, setAnswer] = useState<{ to?: string; found?: Results; error?: string }>({})
   const [attempt, setAttempt] = useState(0)
   useEffect(() => {
@@ -31,7 +52,7 @@ function useResults(query: ProductQuery) {
 }
 
 /** Reports its text, but not the pinyin that an input method shows until the customer picks the characters. */
-function SearchBox({ change }: { change(text: string): void }) {
+function SearchBox({ first, change }: { readonly first: string; change(text: string): void }) {
   const box = useRef<HTMLInputElement>(null)
   useLayoutEffect(() => {
     // Chromium sends no `input` after the composition has ended.
@@ -45,6 +66,7 @@ function SearchBox({ change }: { change(text: string): void }) {
       aria-label="Search products"
       placeholder="jasmine candle, 茉莉蜡烛"
       maxLength={200}
+      defaultValue={first}
       onInput={({ currentTarget, isComposing }) => isComposing || change(currentTarget.value)}
     />
   )
@@ -77,6 +99,7 @@ const marked = (parts: Results['hits'][number]['highlights'][string] = []) =>
   parts.map(({ text, isMatch }) => (isMatch ? <mark>{text}</mark> : text))
 
 function Hits({ found: { hits, total, isRelaxed } }: { readonly found: Results }) {
+  const { outcome, isBusy, run } = useAction()
   return (
     <>
       <output>{total === 1 ? '1 product' : `${total} products`}</output>
@@ -88,16 +111,36 @@ function Hits({ found: { hits, total, isRelaxed } }: { readonly found: Results }
               <td>{marked(highlights.name)}</td>
               <td lang="zh">{marked(highlights.chineseName)}</td>
               <td>{money(document.priceCents)}</td>
+              <td>
+                {document.inStock === false ? (
+                  'Sold out'
+                ) : (
+                  <button
+                    type="button"
+                    aria-label={`Buy ${document.name}`}
+                    disabled={isBusy}
+                    onClick={() => run(() => buy('u1', id))}
+                  >
+                    Buy
+                  </button>
+                )}
+              </td>
             </tr>
           ))}
         </tbody>
       </table>
+      <div class="purchase">{outcome}</div>
     </>
   )
 }
 
 export function Search() {
-  const [query, setQuery] = useState<ProductQuery>({})
+  const [query, setQuery] = useState(queryInAddress)
+  const [first] = useState(query.q ?? '')
+  useLayoutEffect(() => {
+    const parameters = toParameters({ ...query, after: undefined })
+    history.replaceState(null, '', parameters ? `?${parameters}` : location.pathname)
+  }, [query])
   const { found, error, isBusy, retry } = useResults(query)
   const change = (changes: ProductQuery): void =>
     setQuery((before) => ({ ...before, after: undefined, ...changes }))
@@ -109,16 +152,19 @@ export function Search() {
   return (
     <Panel title="Search" by={['search index', 'read-models']} isWide>
       <div class="row">
-        <SearchBox change={(q) => change({ q })} />
+        <SearchBox first={first} change={(q) => change({ q })} />
         <select
           aria-label="Sort by"
+          value={query.sort ?? 'relevance'}
           onChange={({ currentTarget }) =>
             change({ sort: currentTarget.value as ProductQuery['sort'] })
           }
         >
-          <option value="relevance">Best match</option>
-          <option value="price-asc">Lowest price</option>
-          <option value="price-desc">Highest price</option>
+          {sorts.map(([sort, label]) => (
+            <option key={sort} value={sort}>
+              {label}
+            </option>
+          ))}
         </select>
         {query.after !== undefined && pageButton('First page', undefined)}
         {found?.next !== undefined && pageButton('Next page', found.next)}

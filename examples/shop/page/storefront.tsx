@@ -1,10 +1,11 @@
 /** The customers' side of the page: orders, gift cards, and a crowd that orders by itself. */
 import { signal } from '@preact/signals'
-import { useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
+import type { CatalogueEntry } from '../gateway/catalogue.ts'
 import { descriptionOf, priceCents, skus } from '../shared/catalog.ts'
 import type { OrderEnd } from '../shared/contracts.ts'
-import { Actions, money, Panel } from './parts.tsx'
-import { ask } from './requests.ts'
+import { Actions, money, OrderLink, Panel } from './parts.tsx'
+import { ask, askOnce } from './requests.ts'
 
 export const isCrowded = signal(false)
 export const crowdOrders = signal(0)
@@ -13,8 +14,10 @@ const below = (limit: number): number => Math.floor(Math.random() * limit)
 const underWayMax = 3
 let underWay = 0
 
-export const order = (userId: string, sku: string | undefined, quantity = 1) =>
-  ask<Partial<OrderEnd> & { orderId: string }>('orders', { userId, items: [{ sku, quantity }] })
+type Placed = Partial<OrderEnd> & { orderId: string }
+
+export const order = (userId: string, sku: string) =>
+  askOnce<Placed>('orders', { userId, items: [{ sku, quantity: 1 }] })
 
 /** Of three habits, for the segments to find: regulars, bulk buyers, and occasional customers. */
 async function visit(): Promise<void> {
@@ -22,9 +25,8 @@ async function visit(): Promise<void> {
   const habit = below(10)
   const user = habit < 5 ? 2 + below(15) : habit < 6 ? 17 + below(15) : 32 + below(69)
   underWay += 1
-  const end = await order(`u${user}`, skus[below(100)], (habit === 5 ? 8 : 1) + below(2)).catch(
-    () => undefined,
-  )
+  const items = [{ sku: skus[below(100)], quantity: (habit === 5 ? 8 : 1) + below(2) }]
+  const end = await ask<Placed>('orders', { userId: `u${user}`, items }).catch(() => undefined)
   underWay -= 1
   if (end?.status === 'confirmed') crowdOrders.value += 1
 }
@@ -37,20 +39,38 @@ export async function sentenceOf({ status, reason }: Partial<OrderEnd>): Promise
   return account ? `Confirmed. You have ${money(account.balanceCents)}.` : 'Confirmed.'
 }
 
+export async function buy(userId: string, sku: string) {
+  const end = await order(userId, sku)
+  const isUnknown = userId === 'nobody' && end.reason === 'insufficient-funds'
+  return (
+    <>
+      {isUnknown ? 'Rejected: no account to pay from.' : await sentenceOf(end)}{' '}
+      <OrderLink id={end.orderId} label="See order" />
+    </>
+  )
+}
+
+function Availability({ sku }: { readonly sku: string }) {
+  const [text, setText] = useState('Looking it up')
+  useEffect(() => {
+    ask<CatalogueEntry>(`catalogue/${sku}`).then(
+      ({ inStock }) => setText(inStock ? 'In stock' : 'Sold out'),
+      () => setText('Stock unknown'),
+    )
+  }, [sku])
+  return (
+    <p>
+      {text} (
+      <a href="/#/caches/catalogue" target="console">
+        cached
+      </a>
+      )
+    </p>
+  )
+}
+
 export function Checkout() {
   const [sku, setSku] = useState('sku-001')
-  const buy = (userId: string) => async () => {
-    const end = await order(userId, sku)
-    const isUnknown = userId === 'nobody' && end.reason === 'insufficient-funds'
-    return (
-      <>
-        {isUnknown ? 'Rejected: no account to pay from.' : await sentenceOf(end)}{' '}
-        <a href={`/#/work/saga/place-order/${encodeURIComponent(end.orderId)}`} target="console">
-          See order {end.orderId.slice(0, 10)}
-        </a>
-      </>
-    )
-  }
   return (
     <Panel title="Checkout" by={['saga, outbox', 'transactions']}>
       <p>
@@ -68,7 +88,10 @@ export function Checkout() {
           </option>
         ))}
       </select>
-      <Actions actions={{ Buy: buy('u1'), 'Buy without an account': buy('nobody') }} />
+      <Availability key={sku} sku={sku} />
+      <Actions
+        actions={{ Buy: () => buy('u1', sku), 'Buy without an account': () => buy('nobody', sku) }}
+      />
     </Panel>
   )
 }
@@ -76,7 +99,7 @@ export function Checkout() {
 export function GiftCards() {
   const [code, setCode] = useState('HAPPY-BIRTHDAY')
   const transfer = (action: string, other = {}) =>
-    ask<OrderEnd>('gift-cards', { action, code, userId: 'u1', amountCents: 2_500, ...other })
+    askOnce<OrderEnd>('gift-cards', { action, code, userId: 'u1', amountCents: 2_500, ...other })
   async function guess(): Promise<string> {
     const ends = await Promise.allSettled(
       Array.from({ length: 20 }, (_, index) =>

@@ -4,14 +4,42 @@
  */
 import process from 'node:process'
 import type { ServiceContext } from 'holdfast/cli'
-import type { Observer } from 'holdfast/observability'
+import {
+  type Observer,
+  openTelemetry,
+  type SpanOptions,
+  silentObserver,
+  type TraceRecorder,
+  traceRecorder,
+} from 'holdfast/observability'
 
 export async function tracersOf(context: ServiceContext): Promise<Partial<Observer>[]> {
   const { HOLDFAST_SHOP_OBSERVE: observed = '', HOLDFAST_SHOP_ZIPKIN: zipkin } = process.env
   const tracers = zipkin ? [await exporting(context, zipkin)] : []
   if (!observed.split(',').includes('traces')) return tracers
-  const { traceRecorder } = await import('holdfast/observability')
-  return [...tracers, traceRecorder()]
+  return [...tracers, withoutPolls(traceRecorder({ tracesMax: 1_000 }))]
+}
+
+const polledPaths = ['/api/admin/overview', '/api/admin/refunds', '/api/invariants']
+
+/** The shop's page polls every second, and those traces would push the orders out of the recorder. */
+function withoutPolls(recorder: TraceRecorder): Partial<Observer> {
+  function isPoll({ attributes = {}, parent }: SpanOptions): boolean {
+    if (polledPaths.includes(String(attributes['url.path']))) return true
+    // The calls that a poll makes belong to no trace, in the caller and in the callee.
+    const isInTrace = parent !== undefined || recorder.logFields().trace_id !== undefined
+    return attributes['rpc.method'] !== undefined && !isInTrace
+  }
+  return {
+    ...recorder,
+    span: (name, options, work, outer) =>
+      (isPoll(options) && outer?.traceparent === undefined ? silentObserver : recorder).span(
+        name,
+        options,
+        work,
+        outer,
+      ),
+  }
 }
 
 async function exporting(
@@ -23,7 +51,6 @@ async function exporting(
   const { ZipkinExporter } = await import('@opentelemetry/exporter-zipkin')
   const { resourceFromAttributes } = await import('@opentelemetry/resources')
   const { BasicTracerProvider, BatchSpanProcessor } = await import('@opentelemetry/sdk-trace-base')
-  const { openTelemetry } = await import('holdfast/observability')
   const provider = new BasicTracerProvider({
     resource: resourceFromAttributes({ 'service.name': service }),
     spanProcessors: [new BatchSpanProcessor(new ZipkinExporter({ url: `${zipkin}/api/v2/spans` }))],

@@ -3,11 +3,17 @@
  * and a run every four seconds.
  */
 import { randomInt } from 'node:crypto'
+import { once } from 'node:events'
 import type { HoldfastNode } from 'holdfast'
+import { election } from 'holdfast/coordination'
 import { schedules } from 'holdfast/jobs'
 import { periodic } from '../shared/periodic.ts'
+import { undecidedTransfer } from './bank-transfers.ts'
 import { wholesaleJobs } from './jobs.ts'
+import type { Ledger } from './ledger.ts'
 import { unapprovedBoxesMax, type WholesaleOrder, wholesaleOrders } from './orders.ts'
+
+export { openLedger } from './ledger.ts'
 
 const customers = ['hotel-aurora', 'cedar-spa', 'harbor-inn', 'old-mill', 'villa-rosa', 'sea-lodge']
 const templates = ['quote', 'price-list', 'payment-reminder', 'back-in-stock']
@@ -18,16 +24,19 @@ const oneOf = (all: readonly string[]): string => all[randomInt(all.length)] ?? 
 
 /**
  * Call it before the node starts.
- * @param hasCustomers whether this process also begins work; one is enough.
+ * @param ledger with it, the elected process also begins work. Without it, there are only the workers.
  */
-export function addWholesale(node: HoldfastNode, hasCustomers: boolean): void {
+export function addWholesale(node: HoldfastNode, ledger: Ledger | undefined): void {
   const jobs = wholesaleJobs(node)
   const orders = wholesaleOrders(node, jobs)
   const syncs = schedules(node, 'catalog-syncs', { to: jobs.catalog })
-  if (!hasCustomers) return
+  const transfer = undecidedTransfer(node)
+  if (ledger === undefined) return
 
-  const place = (id: string, order: WholesaleOrder) =>
-    orders.begin(order, { id, tags: { customer: order.customer } })
+  const place = async (id: string, order: WholesaleOrder): Promise<void> => {
+    await orders.begin(order, { id, tags: { customer: order.customer } })
+    await ledger(id, order)
+  }
   function mail(mailbox: string, customer = oneOf(customers)) {
     const input = { to: `${mailbox}@${customer}.example`, template: oneOf(templates) }
     return jobs.email.begin(input, { group: customer, tags: { customer } })
@@ -46,13 +55,21 @@ export function addWholesale(node: HoldfastNode, hasCustomers: boolean): void {
           : { cron: `0 ${index} * * *`, timeZone: 'Europe/Lisbon' }
       await syncs.set(customer, { ...timing, input: { customer }, tags: { customer } })
     }
+    await transfer()
   }
 
-  // Numbers grow more slowly than the clock, so a restart reuses none.
-  let number = Math.floor(Date.now() / 1_000) % 10_000_000
+  // Numbers grow more slowly than the clock, and each leader starts from it, so none is reused.
+  let number = 0
   let round = 0
   const unapproved: string[] = []
+  let term: AbortSignal | undefined
+  election(node, 'wholesale-customers').lead(async ({ signal }) => {
+    term = signal
+    number = Math.floor(Date.now() / 1_000) % 10_000_000
+    if (!signal.aborted) await once(signal, 'abort')
+  })
   periodic(node, 'wholesale customers', 1_000, async () => {
+    if (term?.aborted ?? true) return
     if (round === 0) await seed()
     await mail(randomInt(150) === 0 ? oneOf(faultyMailboxes) : 'orders')
     if (round++ % 4 !== 0) return

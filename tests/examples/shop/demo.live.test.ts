@@ -5,7 +5,7 @@ import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type InstalledPackage, installedPackage } from '../../package/installed-package.ts'
-import { keepPicture, openBrowser, openPage } from '../../tools/console/browser.ts'
+import { keepPicture, layoutFlaws, openBrowser, openPage } from '../../tools/console/browser.ts'
 import { isAlive, type RunningShop, shops, until } from './running-shop.ts'
 import { searchProducts } from './search-steps.ts'
 
@@ -46,22 +46,40 @@ it('takes orders by itself and traces them; both incidents are resolved in the c
     await keepPicture(page, 'demo-shop')
     await searchProducts(page)
     const queueLink = await page.getByRole('link', { name: 'its queue' }).getAttribute('href')
-    expect(complaints).toEqual([])
+    // The reload of the search aborts polls.
+    expect(complaints.filter((text) => !text.endsWith(' failed'))).toEqual([])
 
+    const orderIds: string[] = []
+    await page.route('**/api/orders', async (route) => {
+      const response = await route.fetch()
+      orderIds.push((await response.json()).orderId)
+      await (orderIds.length === 1 ? route.abort() : route.fulfill({ response }))
+    })
     await press(/^Buy$/)
-    const order = await page.getByRole('link', { name: /^See order/ }).getAttribute('href')
+    await page.getByText('It may have gone through').waitFor()
+    await press(/^Buy$/)
+    const checkout = page.getByRole('region', { name: 'Checkout' })
+    const order = await checkout.getByRole('link', { name: /^See order/ }).getAttribute('href')
+    expect(orderIds).toEqual([orderIds[0], orderIds[0]])
     await page.goto(new URL(order, shop.url).href)
     await page.locator('[data-step="authorize"]').waitFor()
 
-    await page.goto(`${shop.url}#/read-models`)
-    await page.locator('[data-row="products"]').getByText('serving').waitFor()
     await page.goto(`${shop.url}#/settings`)
     await page.getByRole('link', { name: 'label-printer' }).waitFor()
     await page.goto(`${shop.url}#/traces`)
     // The page opens on the slowest traces, which on a busy machine can all be jobs.
     await page.getByRole('searchbox', { name: 'Search traces' }).fill('/api/orders')
     await page.locator('.trace-search').getByRole('button').click()
+    await page.reload()
     await page.getByRole('cell', { name: '/api/orders' }).first().waitFor()
+    const traceId = await page.locator('[data-trace]').first().getAttribute('data-trace')
+    await page.getByRole('searchbox', { name: 'Search traces' }).fill('/api/admin/overview')
+    await page.keyboard.press('Enter')
+    await page.getByText('No such trace').waitFor()
+    await press('Find anything')
+    await page.getByRole('dialog').getByRole('searchbox').fill(traceId.slice(0, 8))
+    await page.keyboard.press('Enter')
+    await page.waitForURL(`**/traces/${traceId}`)
     await page.goto(`${shop.url}#/overview`)
     await page
       .getByText(/parcel-labels/)
@@ -119,6 +137,51 @@ it('opens on jobs and workflows, with a parked run and an approval that are left
     await browser.close()
   }
   expect(shop.output()).not.toMatch(/the mail server timed out|w-express is parked/)
+})
+
+/** By page, a text that only its data has. Orphaned branches are left out: the console has no action that ends one. */
+const dataByPage = {
+  overview: 'Jobs and workflows',
+  jobs: 'send-email',
+  workflows: 'wholesale-order',
+  schedules: 'catalog-syncs',
+  workers: 'order-1',
+  queues: 'parcel-labels',
+  transactions: 'place-order',
+  webhooks: 'candles-sold',
+  outboxes: 'holdfast-jobs',
+  'half-messages': 'invoice-paid',
+  locks: 'wholesale-customers',
+  caches: /\d\s?%/,
+  'read-models': 'following',
+  services: 'inventory',
+  routes: '/api/catalogue/*',
+  rules: 'count=100',
+  shards: 'wholesale-ledger',
+  compute: 'image-resizer',
+  traces: /^[\da-f]{8}$/,
+  logs: /^[1-9][\d,]* lines in/,
+  processes: 'gateway-1',
+  releases: 'Running releases: 1.0',
+  actions: /retry/i,
+  settings: 'label-printer',
+}
+
+it('has data on every page of the console, and each fits a phone', async () => {
+  const browser = await openBrowser()
+  try {
+    const { page } = await openPage(browser, shop.url, { width: 390 })
+    page.setDefaultTimeout(60_000)
+    for (const [name, text] of Object.entries(dataByPage)) {
+      await page.locator(`nav [data-page=${name}]`).click()
+      await page.locator(`nav [data-page=${name}][aria-current]`).waitFor()
+      await page.getByRole('main').getByText(text).locator('visible=true').first().waitFor()
+      await expect.poll(() => layoutFlaws(page), { message: name, timeout: 30_000 }).toEqual([])
+    }
+    expect(await page.locator('nav [data-page]').count()).toBe(Object.keys(dataByPage).length)
+  } finally {
+    await browser.close()
+  }
 })
 
 it('refuses a busy port, a folder in use and an unusable folder, each in one line', () => {

@@ -49,7 +49,19 @@ export async function searchProducts(page: Page): Promise<void> {
   expect((await column(3)).join(' ')).toBe(
     '$1.90 $1.90 $1.80 $1.80 $1.70 $1.70 $1.60 $1.60 $1.00 $1.00',
   )
-  for (const name of ['Rose', 'Mint', 'home']) await panel.getByLabel(name).uncheck()
+  for (const name of ['Rose', 'Mint', 'home']) await panel.getByRole('checkbox', { name }).uncheck()
+  await shows('100 products')
+
+  await box.fill('jasmine candle')
+  await shows('1 product')
+  await page.reload()
+  await shows('1 product')
+  await panel.getByRole('button', { name: 'Buy Jasmine candle' }).click()
+  await panel.getByRole('link', { name: /^See order o-\w{24}$/ }).waitFor()
+  await panel.getByLabel('Sort by').selectOption('Best match')
+  await box.fill('bath')
+  await shows('50 products')
+  await box.fill('')
   await shows('100 products')
 
   asked.length = 0

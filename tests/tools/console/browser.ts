@@ -74,7 +74,18 @@ export async function flawsOnPhone(page: Page): Promise<string[]> {
   await page.setViewportSize({ width: 390, height: 800 })
   // Charts take their new width in the next frame.
   await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => setTimeout(done))))
-  const flaws = await page
+  const flaws = await layoutFlaws(page)
+  for (const colorScheme of ['dark', 'light'] as const) {
+    await page.emulateMedia({ colorScheme })
+    flaws.push(...(await page.evaluate(faintTexts)).map((text) => `${colorScheme}: ${text}`))
+  }
+  if (before !== null) await page.setViewportSize(before)
+  return flaws
+}
+
+/** @returns what is wider than the screen, and the actions that a narrow screen hides. */
+export async function layoutFlaws(page: Page): Promise<string[]> {
+  const tooWide = await page
     .locator('html, section')
     .evaluateAll((all) =>
       all
@@ -83,13 +94,7 @@ export async function flawsOnPhone(page: Page): Promise<string[]> {
     )
   // The label of an action ends with an ellipsis, which announces its dialog.
   const hiddenActions = await page.locator('main .w button', { hasText: /…$/ }).allTextContents()
-  flaws.push(...hiddenActions.map((label) => `hidden: ${label}`))
-  for (const colorScheme of ['dark', 'light'] as const) {
-    await page.emulateMedia({ colorScheme })
-    flaws.push(...(await page.evaluate(faintTexts)).map((text) => `${colorScheme}: ${text}`))
-  }
-  if (before !== null) await page.setViewportSize(before)
-  return flaws
+  return [...tooWide, ...hiddenActions.map((label) => `hidden: ${label}`)]
 }
 
 /** Runs in the page. */

@@ -20,7 +20,7 @@ export async function runDemo({ idle, ...request }: DemoRequest): Promise<void> 
 
 /** The simulated faults of `examples/shop/wholesale` and their stacks would push the console's address off the screen. */
 function withoutSimulatedFaults(): (line: string) => boolean {
-  const fault = /job (send-email|render-invoice): \S+ failed on attempt|w-express is parked/
+  const fault = /job (send-email|render-invoice): \S+ failed on attempt|(w-express|t-1) is parked/
   const isInFault = new Map<string, boolean>()
   return (line) => {
     const [instance = ''] = line.split(':', 1)

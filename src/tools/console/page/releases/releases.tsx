@@ -39,6 +39,9 @@ export function Releases({ view }: { readonly view: ConsoleView }): JSX.Element 
             title={titleOf(rollout.part)}
             aside={<AsOf old={rollout.old} atMs={rollout.atMs} />}
           >
+            {last === undefined && rollout.part.releases.length > 0 && (
+              <p>Running releases: {rollout.part.releases.join(', ')}.</p>
+            )}
             {last && <Stages run={last} />}
             {last && <Comparison run={last} />}
             {last && <p>{describeNextStep(last, everyMs)}</p>}

@@ -83,7 +83,15 @@ function Overrides({ targets }: { readonly targets: readonly RuleTarget[] }): JS
           keyOf={({ target, name }) => `${target} ${name}`}
           columns={[
             ['target', ({ target }) => visibleText(target), 'user-text'],
-            ['override', ({ name, value }) => <b>{`${name}=${value}`}</b>, 'user-text'],
+            [
+              'override',
+              ({ name, value }) => (
+                <b>
+                  {name}=<span class="unbroken">{value}</span>
+                </b>
+              ),
+              'user-text',
+            ],
             ['in code', ({ codeValues }) => codeValues.join(' or ') || '–', 'w'],
             ['set by', ({ by }) => visibleText(by), 'user-text w'],
             ['expires', ({ expiresAtMs }) => (expiresAtMs ? formatRelative(expiresAtMs) : 'never')],
