@@ -16,7 +16,7 @@ import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import type { MysqlStatements } from '../client.ts'
 import { procedureName } from '../schema.ts'
 import { callProcedure, isLockTimeout } from './call-procedure.ts'
-import { outcomesVariable } from './sql.ts'
+import { outcomesVariable, plainLengthMax } from './sql.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
 
 export function encodeJob(digestsOf: TagDigests, scope: string, job: NewJob): object {
@@ -45,6 +45,9 @@ type NotAddedRow = (Exclude<AddResult, { outcome: 'added' }> | Locked) & { reado
 
 const locked: Locked = { outcome: 'locked' }
 
+const isPlainJob = ({ tags, entry, debounce, unique }: NewJob): boolean =>
+  (tags ?? entry ?? debounce ?? unique) === undefined
+
 export function createBatchAdd(
   connection: MysqlStatements,
   scopeOf: (name: string) => string,
@@ -55,11 +58,14 @@ export function createBatchAdd(
       jobs.map(({ name, job }) => encodeJob(digestsOf, scopeOf(name), job)),
     )
     const hasKeys = Number(jobs.some(({ job }) => job.debounce ?? job.unique))
+    const isSmall = json.length <= jobs.length * plainLengthMax
+    const isPlain = isSmall && jobs.every(({ job }) => isPlainJob(job))
     // A timeout rolls the call back. The second call does not wait, and finds out which jobs are locked.
     for (const waits of [options?.waitsForLocks === true, false]) {
       try {
-        const values = [json, hasKeys, Number(waits)]
-        const rows = await callProcedure(connection, 'holdfast_job_add_batch', values)
+        const rows = await (isPlain
+          ? callProcedure(connection, 'holdfast_job_add_new', [json, Number(waits)])
+          : callProcedure(connection, 'holdfast_job_add_batch', [json, hasKeys, Number(waits)]))
         const results = jobs.map((): AddResult | Locked => ({ outcome: 'added' }))
         for (const { n, ...result } of rows as unknown as NotAddedRow[])
           results[n - 1] = result.outcome === 'locked' ? locked : result

@@ -12,7 +12,7 @@ import type { BatchExchangeResult, Locked } from '../../../core/ports/jobs/job-s
 import { neverMs, type StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import type { Clock } from '../../../core/runtime/clock.ts'
 import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
-import type { Pauses } from '../../shared/jobs/timed-pause.ts'
+import { withPause } from '../../shared/jobs/timed-pause.ts'
 import {
   allowedStateList,
   keepsLaterEntries,
@@ -23,12 +23,8 @@ import type { MysqlStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { encodeJob } from './add.ts'
 import { callProcedure, isLockTimeout } from './call-procedure.ts'
+import { appendAlone, findPlainWrites, type ScopedExchange } from './plain-writes.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
-
-export interface ScopedExchange {
-  readonly scope: string
-  readonly exchange: Exchange
-}
 
 export interface ExchangeContext {
   readonly statements: MysqlStatements
@@ -38,8 +34,6 @@ export interface ExchangeContext {
   readonly bytes: number
   /** When a call with maintenance next sweeps orphaned tags and output, by the monotonic clock. All calls of a store share it. */
   readonly sweep: { dueAtMs: number }
-  /** The scopes whose timed pause stops the call. */
-  readonly checked: readonly string[]
   /** A retry whose unique key has no committed row is `locked`, because another transaction may be inserting that. */
   readonly skipsNewKeys?: boolean
 }
@@ -53,7 +47,7 @@ export async function exchangeBatch(
   context: ExchangeContext,
   requests: readonly ScopedExchange[],
   waits: boolean,
-): Promise<readonly BatchExchangeResult[] | Pauses> {
+): Promise<readonly BatchExchangeResult[]> {
   try {
     return await callExchange(context, requests, waits)
   } catch (error) {
@@ -70,7 +64,6 @@ export async function exchangeBatch(
       exchange: { ...request.exchange, tends: false },
     }))
     const results = await callExchange(context, withoutMaintenance, false)
-    if (results instanceof Map) return results
     return results.map((result, index) =>
       requests[index]?.exchange.tends ? { ...result, nextInMs: maintenanceRetryMs } : result,
     )
@@ -83,37 +76,39 @@ async function callExchange(
   context: ExchangeContext,
   unsorted: readonly ScopedExchange[],
   waits: boolean,
-): Promise<readonly BatchExchangeResult[] | Pauses> {
-  const { statements, clock, sweep, bytes, checked } = context
+): Promise<readonly BatchExchangeResult[]> {
+  const { statements, clock, sweep, bytes } = context
+  const appended = await appendAlone(statements, unsorted)
+  if (appended !== undefined)
+    return [{ written: [parseWriteResult(appended)], taken: [], unreported: [] }]
+
   const requests = unsorted.map(({ scope, exchange }, index) => {
     const writes = exchange.writes.map((write, place) => ({ write, place }))
     if (waits) writes.sort((a, b) => compare(a.write.id, b.write.id))
     return { scope, exchange, index, writes }
   })
   if (waits) requests.sort((a, b) => compare(a.scope, b.scope))
-  const sweeps =
-    unsorted.some(({ exchange }) => exchange.tends) && sweep.dueAtMs <= clock.monotonicMs()
+  const maintains = unsorted.some(({ exchange }) => exchange.tends)
+  const sweeps = maintains && sweep.dueAtMs <= clock.monotonicMs()
   if (sweeps) sweep.dueAtMs = clock.monotonicMs() + sweepEveryMs
-  const procedure =
-    checked.length > 0 ? 'holdfast_job_exchange_unless_paused' : 'holdfast_job_exchange_batch'
-  const rows = await callProcedure(statements, procedure, [
-    encodeWrites(context, requests),
+  const plainWrites = findPlainWrites(unsorted, waits)
+  const encodedWrites = encodeWrites(context, requests, plainWrites)
+  const rows = await callProcedure(statements, 'holdfast_job_exchange_batch', [
+    toJsonOrNull(encodedWrites),
+    encodedWrites.length,
+    encodedWrites.filter(({ plain }) => plain).length,
     JSON.stringify(requests.map(encodeRequest)),
     toJsonOrNull(requests.flatMap(encodeGroupCounts)),
     Number(waits),
+    Number(maintains),
     Number(sweeps),
     bytes,
-    ...(checked.length > 0 ? [JSON.stringify(checked)] : []),
   ])
 
   const [call = {}] = rows
-  if (call.part !== 'call') {
-    if (sweeps) sweep.dueAtMs = Number.NEGATIVE_INFINITY
-    return new Map(rows.map((row) => [String(row.scope), Number(row.left_ms)]))
-  }
   if (Number(call.has_more_orphans) === 1) sweep.dueAtMs = Number.NEGATIVE_INFINITY
   const nowMs = Number(call.t)
-  const outcomes = String(call.written).split(';').values()
+  const outcomes = orderOutcomes(call).values()
   const summaries = JSON.parse(`[${call.results}]`) as Summary[]
   const jobs = new Map<number, StoredJob>()
   const countRows = requests.map((): Rows[number][] => [])
@@ -125,8 +120,8 @@ async function callExchange(
   for (const [position, { exchange, index, writes }] of requests.entries()) {
     const written: (WriteResult | Locked)[] = []
     for (const { place } of writes) written[place] = parseWriteResult(outcomes.next().value)
-    const [dueMs, hasMoreDue, isTruncated, ...seqs] = summaries[position] as Summary
-    results[index] = {
+    const [dueMs, hasMoreDue, isTruncated, pauseMs, ...seqs] = summaries[position] as Summary
+    const result = {
       written,
       ...collectJobs(exchange, seqs, jobs),
       nextInMs: dueMs >= neverMs ? undefined : Math.max(0, dueMs - nowMs),
@@ -134,29 +129,52 @@ async function callExchange(
       ...(isTruncated === 1 && { isTruncated: true }),
       surveyed: parseGroupCounts(countRows[position] ?? [], nowMs),
     }
+    const isHeldUp = pauseMs > 0 && (exchange.take ?? exchange.survey) !== undefined
+    results[index] = withPause(result, isHeldUp ? pauseMs : undefined)
   }
   return results
 }
 
-type Summary = [dueMs: number, hasMoreDue: number, isTruncated: number, ...seqs: number[]]
+type Summary = [
+  dueMs: number,
+  hasMoreDue: number,
+  isTruncated: number,
+  pauseMs: number,
+  ...seqs: number[],
+]
+
+/** Two procedures report the outcomes of writes. Each begins with the number of its write, which counts from 1. */
+function orderOutcomes({ applied, written }: Rows[number]): readonly string[] {
+  const bySets = JSON.parse(String(applied)) as readonly string[]
+  const oneByOne = String(written).split(';').slice(0, -1)
+  const outcomes: string[] = []
+  for (const text of [...bySets, ...oneByOne])
+    outcomes[Number.parseInt(text, 10) - 1] = text.slice(text.indexOf(' ') + 1)
+  return outcomes
+}
 
 const toJsonOrNull = (list: readonly object[]): string | null =>
   list.length > 0 ? JSON.stringify(list) : null
 
+type EncodedWrite = Record<string, unknown>
+
 function encodeWrites(
   context: ExchangeContext,
   requests: readonly { scope: string; writes: readonly { write: JobWrite }[] }[],
-): string | null {
-  const list: object[] = []
+  plainWrites: ReadonlySet<JobWrite>,
+): readonly EncodedWrite[] {
+  const list: EncodedWrite[] = []
   for (const { scope, writes } of requests) {
     const numbers = new Map<string, number>()
     for (const { write } of writes) {
       const job = numbers.get(write.id) ?? list.length
       numbers.set(write.id, job)
-      list.push(encodeWrite(context, scope, job, write))
+      const encoded = encodeWrite(context, scope, job, write)
+      if (plainWrites.has(write)) encoded.plain = 1
+      list.push(encoded)
     }
   }
-  return toJsonOrNull(list)
+  return list
 }
 
 const roundUp = (ms: number | undefined): number | undefined => ms && Math.ceil(ms)
@@ -184,7 +202,7 @@ function encodeWrite(
   scope: string,
   job: number,
   write: JobWrite,
-): object {
+): EncodedWrite {
   const { id, lease, receipt, seen, progress, attempt, move, entries = [], output, tags } = write
   const end = move?.to === 'end' ? move : undefined
   return {

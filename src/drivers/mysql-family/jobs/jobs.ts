@@ -16,7 +16,6 @@ import { ensureSchema, hasTable } from '../../../core/runtime/migrations/sql-tar
 import { topicSubscribers } from '../../../core/runtime/notifier.ts'
 import { toJobCounts, toJobName, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
-import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection } from '../client.ts'
@@ -137,12 +136,10 @@ export function mysqlJobs(
             exchange.tends || exchange.take ? scope(name) : [],
           ),
           (bytes) =>
-            exchangeUnlessPaused(requests, scope, (allowed, checked) =>
-              exchangeBatch(
-                { ...exchangeContext, statements, bytes, checked },
-                allowed.map(({ name, exchange }) => ({ scope: scope(name), exchange })),
-                waitsForLocks,
-              ),
+            exchangeBatch(
+              { ...exchangeContext, statements, bytes },
+              requests.map(({ name, exchange }) => ({ scope: scope(name), exchange })),
+              waitsForLocks,
             ),
           requests.reduce((sum, { exchange }) => sum + exchange.writes.length, 0),
         )

@@ -36,6 +36,9 @@ export const storedJobColumns: string = jobColumns('entries')
  */
 export const keyRetentionMs = 3_600_000
 
+/** The procedures that work by sets parse their JSON once for each statement. With longer values, that costs more than a loop. */
+export const plainLengthMax = 16_000
+
 /** Holds a JSON object, with a member for each call whose job was not added, until the caller has read that. */
 export const outcomesVariable = '@holdfast_job_outcomes'
 

@@ -485,6 +485,82 @@ begin
 end
 ;
 
+-- Adds jobs that have no key, tag or entry, in one insert. If any id is taken, even by an uncommitted job, it leaves
+-- the batch to `holdfast_job_add_batch`.
+--
+-- So it does if `insert … select` would lock the table's counter, as by default on MariaDB: an insert that waits for a
+-- user's transaction would then block that transaction's next job.
+create procedure if not exists holdfast_job_add_new(
+  in_jobs longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_waits boolean
+) modifies sql data sql security invoker
+begin
+  declare t bigint default (timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000);
+  declare taken_ids int;
+  declare is_committed boolean default false;
+  declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
+
+  if @@innodb_autoinc_lock_mode = 2 then
+    begin
+      -- Another transaction has taken an id since the check.
+      declare exit handler for 1062 begin
+        rollback;
+        set session innodb_lock_wait_timeout = session_timeout;
+      end;
+      declare exit handler for sqlexception begin
+        rollback;
+        set session innodb_lock_wait_timeout = session_timeout;
+        if is_committed then resignal sqlstate 'HY000' set mysql_errno = 45002; end if;
+        resignal;
+      end;
+
+      set session innodb_lock_wait_timeout = 1;
+      set transaction isolation level read uncommitted;
+      start transaction;
+      select count(*) into taken_ids
+        from json_table(
+          in_jobs,
+          '$[*]' columns (
+            scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+            id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.id'
+          )
+        ) as j
+        straight_join holdfast_job as other force index (primary) on other.scope = j.scope and other.id = j.id;
+      if taken_ids = 0 then
+        insert into holdfast_job (
+          scope, id, input, meta, grp, priority, negated, state, status, created, changed, due, child, entries
+        )
+          select scope, id, input, meta, grp, priority, -priority,
+            if(coalesce(due_at, t + delay) > t, 'delayed', 'waiting'),
+            if(coalesce(due_at, t + delay) > t, 'delayed', 'waiting'),
+            t, t, greatest(t, coalesce(due_at, t + delay)), child, 0
+          from json_table(
+            in_jobs,
+            '$[*]' columns (
+              n for ordinality,
+              scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+              id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.id',
+              input longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.input',
+              meta longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.meta',
+              grp varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.grp',
+              priority int path '$.priority',
+              delay bigint path '$.delay',
+              child int path '$.child',
+              due_at bigint path '$.due_at'
+            )
+          ) as j
+          order by n;
+      end if;
+      commit;
+      set is_committed = taken_ids = 0;
+      set session innodb_lock_wait_timeout = session_timeout;
+    end;
+  end if;
+
+  if not is_committed then call holdfast_job_add_batch(in_jobs, false, in_waits); end if;
+end
+;
+
 -- Adds one job in the caller's transaction. A procedure keeps its own `sql_mode`, and no ROLLBACK can come between its
 -- statements. Not every client returns a procedure's rows, so the outcome is stored in a session variable, at
 -- `in_path`.
@@ -1967,16 +2043,180 @@ begin
 end
 ;
 
--- Applies the writes of a batch. `shared/jobs/write-rules.ts` has the same conditions in TypeScript.
+-- Applies by sets the writes that are marked `plain`: the only write of its job in the batch, which appends entries or
+-- ends the job under a lease. It never waits for a job. It leaves out each write whose outcome would not be `applied`,
+-- and each job with padding or a row in `holdfast_job_lease`.
+--
+-- `out_applied` is a JSON array with `n applied state status entries` for each write that it has applied.
+create procedure if not exists holdfast_job_apply_plain(
+  in_now bigint,
+  in_writes longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_plain_count int,
+  out out_applied longtext character set ascii,
+  out out_count int
+) modifies sql data sql security invoker
+begin
+  declare entry_count int;
+
+  -- MySQL can lock rows in a join with `json_table` only if that is in a derived table with a limit.
+  select sum(w.appended),
+    json_arrayagg(
+      concat_ws(
+        ' ', w.n, 'applied', case when w.end_status is null then 'running' when child then 'reporting' else 'ended' end,
+        coalesce(w.end_status, status), entries + w.appended
+      )
+    )
+    into entry_count, out_applied
+    from (
+      select *
+      from json_table(
+        in_writes,
+        '$[*]' columns (
+          n for ordinality,
+          plain int path '$.plain',
+          scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+          id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.id',
+          lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.lease',
+          receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.receipt',
+          seen int path '$.seen',
+          appended int path '$.appended',
+          end_status varchar(100) character set ascii collate ascii_bin path '$.end_status'
+        )
+      ) as given
+      where plain limit in_plain_count
+    ) as w
+    straight_join holdfast_job as j force index (primary) on j.scope = w.scope and j.id = w.id
+    left join holdfast_job_padding as p force index (primary) on p.job = j.seq
+    left join holdfast_job_lease as l force index (primary) on l.job_scope = j.scope and l.job_id = j.id
+    where j.state = 'running' and j.lease = w.lease and not (j.receipt <=> w.receipt)
+      and j.entries = coalesce(w.seen, j.entries) and p.job is null and l.job_id is null
+    for update skip locked;
+
+  -- MariaDB cuts the array at `group_concat_max_len`.
+  if json_valid(out_applied) is not true then set out_applied = '[]'; end if;
+  set out_count = json_length(out_applied);
+  if out_count > 0 and entry_count > 0 then
+    insert into holdfast_job_entry (job, position, name, value)
+      select j.seq, j.entries + e.n, e.name, e.value
+      from json_table(
+        in_writes,
+        '$[*]' columns (
+          n for ordinality,
+          plain int path '$.plain',
+          scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+          id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.id',
+          entries longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.entries'
+        )
+      ) as w
+      straight_join holdfast_job as j force index (primary) on j.scope = w.scope and j.id = w.id
+      straight_join json_table(
+        w.entries,
+        '$[*]' columns (
+          n for ordinality,
+          name varchar(400) character set utf8mb4 collate utf8mb4_0900_bin path '$.key',
+          value longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.value'
+        )
+      ) as e
+      where w.plain and w.entries is not null
+        and (out_count = in_plain_count or locate(concat('"', w.n, ' '), out_applied) > 0);
+  end if;
+
+  if out_count > 0 then
+    -- No assignment reads another assigned column, because their order is undefined in a join. The filter is in the
+    -- derived table, so that the update does not wait for the jobs that were left out.
+    update (
+      select *
+      from json_table(
+        in_writes,
+        '$[*]' columns (
+          n for ordinality,
+          plain int path '$.plain',
+          scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+          id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.id',
+          receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.receipt',
+          appended int path '$.appended',
+          attempt int path '$.attempt',
+          ms bigint path '$.ms',
+          end_status varchar(100) character set ascii collate ascii_bin path '$.end_status',
+          result longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.result'
+        )
+      ) as given
+      where plain and (out_count = in_plain_count or locate(concat('"', n, ' '), out_applied) > 0) limit out_count
+    ) as w
+      straight_join holdfast_job as j force index (primary) on j.scope = w.scope and j.id = w.id
+      set j.entries = j.entries + w.appended,
+        j.receipt = w.receipt,
+        j.attempt = coalesce(w.attempt, j.attempt),
+        j.debounce = null,
+        j.state = case when w.end_status is null then 'running' when j.child then 'reporting' else 'ended' end,
+        j.status = coalesce(w.end_status, j.status),
+        j.changed = if(w.end_status is null, j.changed, in_now),
+        j.lease = if(w.end_status is null, j.lease, null),
+        j.result = if(w.end_status is null, j.result, w.result),
+        j.due = if(w.end_status is null, j.due, in_now + if(j.child, 10000, w.ms)),
+        j.retain_ms = coalesce(w.ms, j.retain_ms);
+  end if;
+end
+;
+
+-- Appends one entry under a lease, as a workflow's step does that is alone in its batch. It has the conditions of
+-- `holdfast_job_apply_plain`, without the cost of JSON. If they do not hold, it changes nothing and selects null.
+create procedure if not exists holdfast_job_append(
+  in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_seen int,
+  in_value longtext character set utf8mb4 collate utf8mb4_0900_bin
+) modifies sql data sql security invoker
+begin
+  declare its_seq bigint;
+  declare new_entries int;
+  declare its_status varchar(100) character set ascii collate ascii_bin;
+  declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
+  declare is_committed boolean default false;
+  declare exit handler for sqlexception begin
+    rollback;
+    set session innodb_lock_wait_timeout = session_timeout;
+    if is_committed then resignal sqlstate 'HY000' set mysql_errno = 45002; end if;
+    resignal;
+  end;
+
+  set session innodb_lock_wait_timeout = 1;
+  set transaction isolation level read committed;
+  start transaction;
+  select seq, status, entries + 1 into its_seq, its_status, new_entries
+    from holdfast_job force index (primary)
+    left join holdfast_job_padding force index (primary) on job = seq
+    left join holdfast_job_lease force index (primary) on job_scope = scope and job_id = id
+    where scope = in_scope and id = in_id and state = 'running' and lease = in_lease and not (receipt <=> in_receipt)
+      and entries = coalesce(in_seen, entries) and job is null and job_id is null
+    for update skip locked;
+  if its_seq is not null then
+    insert into holdfast_job_entry (job, position, value) values (its_seq, new_entries, in_value);
+    update holdfast_job force index (primary)
+      set entries = new_entries, receipt = in_receipt, debounce = null
+      where scope = in_scope and id = in_id;
+  end if;
+  commit;
+  set is_committed = true;
+  set session innodb_lock_wait_timeout = session_timeout;
+  select concat('applied running ', its_status, ' ', new_entries) as written;
+end
+;
+
+-- Applies the writes of a batch one by one, except those in `in_applied`.
+-- `shared/jobs/write-rules.ts` has the same conditions in TypeScript.
 --
 -- `job` is a number that the writes of one job share. `changes` has the further fields of the moves `reschedule`,
 -- `retry` and `delete`, as JSON. The move `probe` is a renewal that writes nothing.
 --
--- Appends `outcome state status entries;` to `out_written` for each write.
+-- Appends `n outcome state status entries;` to `out_written` for each write.
 create procedure if not exists holdfast_job_apply_writes(
   in_now bigint,
   in_writes longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_waits boolean,
+  in_applied longtext character set ascii,
   inout out_written longtext character set ascii,
   inout io_bytes bigint
 ) modifies sql data sql security invoker
@@ -2057,6 +2297,7 @@ begin
           padding longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.padding'
         )
       ) as j
+      where locate(concat('"', n, ' '), in_applied) = 0
       order by n;
     open one_cursor;
     one_loop: loop
@@ -2444,7 +2685,7 @@ begin
         set its_state = new_state, its_status = new_status;
       end if;
       if outcome = 'locked' then set locked_jobs = concat(locked_jobs, ',', one_job); end if;
-      set out_written = concat(out_written, concat_ws(' ', outcome, its_state, its_status, its_entries), ';');
+      set out_written = concat(out_written, concat_ws(' ', one_n, outcome, its_state, its_status, its_entries), ';');
     end loop;
     close one_cursor;
   end;
@@ -2455,6 +2696,130 @@ end
 -- The exchange of a worker
 -- =====================================================================================================================
 
+-- Finds when the next job of a name is due, after its maintenance. Ended jobs are deleted `in_linger_ms` late.
+create procedure if not exists holdfast_job_next_due(
+  in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_linger_ms bigint,
+  out out_due bigint
+) modifies sql data sql security invoker
+begin
+  select least(
+    coalesce(
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = in_scope and state = 'running'
+        order by scope, state, due limit 1
+      ),
+      9000000000000000
+    ),
+    coalesce(
+      (
+        select expires
+        from holdfast_job_lease force index (holdfast_job_lease_expires)
+        where job_scope = in_scope
+        order by job_scope, expires limit 1
+      ),
+      9000000000000000
+    ),
+    coalesce(
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = in_scope and state = 'reporting'
+        order by scope, state, due limit 1
+      ),
+      9000000000000000
+    ),
+    coalesce(
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = in_scope and state = 'delayed'
+        order by scope, state, due limit 1
+      ),
+      9000000000000000
+    ),
+    coalesce(
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = in_scope and state = 'ended'
+        order by scope, state, due limit 1
+      ) + in_linger_ms,
+      9000000000000000
+    )
+  )
+    into out_due;
+end
+;
+
+-- Selects what a worker with limits needs to compute the shares of its next take, for each of `in_surveys`.
+create procedure if not exists holdfast_job_survey(
+  in_surveys longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_now bigint
+) modifies sql data sql security invoker
+begin
+  declare one_request, one_groups_max, one_waiting_max, group_count, waiting int;
+  declare one_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin;
+  declare one_after_group, busy_grp varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
+  declare found_groups longtext character set utf8mb4 collate utf8mb4_0900_bin;
+  declare surveys_left int default json_length(in_surveys);
+  declare one_cursor cursor for
+    select request, scope, after_group, groups_max, waiting_max
+    from json_table(
+      in_surveys,
+      '$[*]' columns (
+        request int path '$.request',
+        scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+        after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.after_group',
+        groups_max int path '$.groups_max',
+        waiting_max int path '$.waiting_max'
+      )
+    ) as j;
+  declare busy_cursor cursor for
+    select grp
+    from json_table(
+      found_groups,
+      '$[*]' columns (n for ordinality, grp varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.grp')
+    ) as j
+    order by n;
+
+  open one_cursor;
+  while surveys_left > 0 do
+    fetch one_cursor into one_request, one_scope, one_after_group, one_groups_max, one_waiting_max;
+    -- The limiter version (`gate`) is read before the counts.
+    select 'gate' as part, one_request as request, gate, rate
+      from holdfast_job_name
+      where scope = one_scope and not paused
+        and (select 1 from holdfast_job_pause where scope = one_scope and expires > in_now) is null;
+    select 'running' as part, one_request as request, grp, count(*) as running
+      from holdfast_job force index (holdfast_job_ready)
+      where scope = one_scope and state = 'running'
+      group by grp;
+    call holdfast_job_groups(one_scope, one_after_group, one_groups_max, found_groups, group_count);
+    if group_count > 0 then
+      open busy_cursor;
+      while group_count > 0 do
+        fetch busy_cursor into busy_grp;
+        select count(*) into waiting
+          from (
+            select 1
+            from holdfast_job force index (holdfast_job_ready)
+            where scope = one_scope and state = 'waiting' and grp = busy_grp limit one_waiting_max
+          ) as counted;
+        select 'group' as part, one_request as request, busy_grp as grp, waiting,
+          (select rate from holdfast_job_rate where scope = one_scope and grp = busy_grp) as rate;
+        set group_count = group_count - 1;
+      end while;
+      close busy_cursor;
+    end if;
+    set surveys_left = surveys_left - 1;
+  end while;
+  close one_cursor;
+end
+;
+
 -- Runs the exchanges of many job names in one transaction: all writes, and then the maintenance and take of each name.
 -- Maintenance logs about `in_bytes`, and the takes half as much. With 0, only the writes change jobs.
 --
@@ -2462,13 +2827,17 @@ end
 -- locks jobs in order, and then names in order. A name's rates are changed only under the lock on its row.
 --
 -- Each selected row names its `part`. The part `call` has `results`: for each request, when its next job is due,
--- whether more are due, whether its take was truncated, and the `seq` of the jobs that it leased or must report. The
--- rows of those jobs are sent after the commit, so that a client that does not read them holds no lock.
+-- whether more are due, whether its take was truncated, the time left of a timed pause, and the `seq` of the jobs that
+-- it leased or must report. The rows of those jobs are sent after the commit, so that a client that does not read them
+-- holds no lock.
 create procedure if not exists holdfast_job_exchange_batch(
   in_writes longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_write_count int,
+  in_plain_count int,
   in_requests longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_surveys longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_waits boolean,
+  in_maintains boolean,
   in_sweeps boolean,
   in_bytes bigint
 ) modifies sql data sql security invoker
@@ -2479,14 +2848,104 @@ begin
   -- The most rows that maintenance changes in one call. Half are reserved in equal parts, so that no name starves.
   declare budget int default 2000;
   declare room bigint default in_bytes div 4;
-  declare next_due, linger_ms bigint;
-  declare reserved, group_count, waiting, waiting_max int;
-  declare is_due, is_cut, has_more_due, is_truncated, has_name boolean;
-  declare has_more_orphans boolean default false;
+  declare next_due, linger_ms, running_due, lease_due, reporting_due, delayed_due, ended_due, rate_due, key_due bigint;
+  declare one_ttl_ms, one_gate, one_rate_ms, one_pause_ms bigint;
+  declare one_maintains, one_pins, one_counted_max, one_take_max, reserved int;
+  declare one_n, applied_count, taken int default 0;
+  declare one_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin;
+  declare one_lease, one_after_group, first_group, last_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
+  declare one_rate, one_shares, seqs_json longtext character set utf8mb4 collate utf8mb4_0900_bin;
+  declare one_paused, one_has_waiting, is_due, is_cut, has_more_due, is_truncated, has_name boolean;
+  declare has_more_orphans, is_committed boolean default false;
+  declare applied longtext character set ascii default '[]';
   declare written, results, seqs, all_seqs longtext character set ascii default '';
-  declare found_groups, seqs_json longtext character set utf8mb4 collate utf8mb4_0900_bin;
   declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
-  declare is_committed boolean default false;
+  -- These two read all that an idle name needs. Each subquery is one seek in an index.
+  declare one_cursor cursor for
+    select j.*,
+      (select paused from holdfast_job_name where scope = j.scope) as paused,
+      (select expires - t from holdfast_job_pause where scope = j.scope and expires > t) as pause_ms,
+      if(
+        j.lease is null, null,
+        (
+          select 1
+          from holdfast_job force index (holdfast_job_ready)
+          where scope = j.scope and state = 'waiting' limit 1
+        )
+      ) as has_waiting
+    from json_table(
+      in_requests,
+      '$[*]' columns (
+        n for ordinality,
+        scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+        maintains int path '$.maintains',
+        lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.lease',
+        ttl_ms bigint path '$.ttl_ms',
+        pins int path '$.pins',
+        counted_max int path '$.counted_max',
+        after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.after_group',
+        take_max int path '$.take_max',
+        gate bigint path '$.gate',
+        rate longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.rate',
+        shares longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.shares',
+        rate_ms bigint path '$.rate_ms'
+      )
+    ) as j
+    order by n;
+  declare due_cursor cursor for
+    select
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = j.scope and state = 'running'
+        order by scope, state, due limit 1
+      ) as running_due,
+      (
+        select expires
+        from holdfast_job_lease force index (holdfast_job_lease_expires)
+        where job_scope = j.scope
+        order by job_scope, expires limit 1
+      ) as lease_due,
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = j.scope and state = 'reporting'
+        order by scope, state, due limit 1
+      ) as reporting_due,
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = j.scope and state = 'delayed'
+        order by scope, state, due limit 1
+      ) as delayed_due,
+      (
+        select due
+        from holdfast_job force index (holdfast_job_due)
+        where scope = j.scope and state = 'ended'
+        order by scope, state, due limit 1
+      ) as ended_due,
+      (
+        select expires
+        from holdfast_job_rate force index (holdfast_job_rate_expires)
+        where scope = j.scope
+        order by scope, expires limit 1
+      ) as rate_due,
+      (
+        select expires
+        from holdfast_job_debounce force index (holdfast_job_debounce_expires)
+        where scope = j.scope
+        order by scope, expires limit 1
+      ) as key_due
+    from json_table(
+      in_requests,
+      '$[*]' columns (
+        n for ordinality,
+        scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
+        maintains int path '$.maintains'
+      )
+    ) as j
+    where maintains
+    order by n;
   declare exit handler for sqlexception begin
     rollback;
     set session innodb_lock_wait_timeout = session_timeout;
@@ -2497,247 +2956,81 @@ begin
   set session innodb_lock_wait_timeout = 1;
   set transaction isolation level read committed;
   start transaction;
-  if in_writes is not null then call holdfast_job_apply_writes(t, in_writes, in_waits, written, bytes_left); end if;
-  begin
-    declare one_n int;
-    declare one_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin;
-    declare one_maintains int;
-    declare one_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
-    declare one_ttl_ms bigint;
-    declare one_pins int;
-    declare one_counted_max int;
-    declare one_after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
-    declare one_take_max int;
-    declare one_gate bigint;
-    declare one_rate longtext character set utf8mb4 collate utf8mb4_0900_bin;
-    declare one_shares longtext character set utf8mb4 collate utf8mb4_0900_bin;
-    declare one_rate_ms bigint;
-    declare one_paused boolean;
-    declare one_running_due bigint;
-    declare one_lease_due bigint;
-    declare one_reporting_due bigint;
-    declare one_delayed_due bigint;
-    declare one_ended_due bigint;
-    declare one_rate_due bigint;
-    declare one_key_due bigint;
-    declare one_has_waiting boolean;
-    declare one_is_over boolean default false;
-    -- One statement reads all that an idle name needs. Each time at which something is next due is one seek in an
-    -- index.
-    declare one_cursor cursor for
-      select j.*, (select paused from holdfast_job_name where scope = j.scope) as paused,
-        if(
-          j.maintains,
-          (
-            select due
-            from holdfast_job force index (holdfast_job_due)
-            where scope = j.scope and state = 'running'
-            order by scope, state, due limit 1
-          ),
-          null
-        ) as running_due,
-        if(
-          j.maintains,
-          (
-            select expires
-            from holdfast_job_lease force index (holdfast_job_lease_expires)
-            where job_scope = j.scope
-            order by job_scope, expires limit 1
-          ),
-          null
-        ) as lease_due,
-        if(
-          j.maintains,
-          (
-            select due
-            from holdfast_job force index (holdfast_job_due)
-            where scope = j.scope and state = 'reporting'
-            order by scope, state, due limit 1
-          ),
-          null
-        ) as reporting_due,
-        if(
-          j.maintains,
-          (
-            select due
-            from holdfast_job force index (holdfast_job_due)
-            where scope = j.scope and state = 'delayed'
-            order by scope, state, due limit 1
-          ),
-          null
-        ) as delayed_due,
-        if(
-          j.maintains,
-          (
-            select due
-            from holdfast_job force index (holdfast_job_due)
-            where scope = j.scope and state = 'ended'
-            order by scope, state, due limit 1
-          ),
-          null
-        ) as ended_due,
-        if(
-          j.maintains,
-          (
-            select expires
-            from holdfast_job_rate force index (holdfast_job_rate_expires)
-            where scope = j.scope
-            order by scope, expires limit 1
-          ),
-          null
-        ) as rate_due,
-        if(
-          j.maintains,
-          (
-            select expires
-            from holdfast_job_debounce force index (holdfast_job_debounce_expires)
-            where scope = j.scope
-            order by scope, expires limit 1
-          ),
-          null
-        ) as key_due,
-        if(
-          j.lease is null, null,
-          (
-            select 1
-            from holdfast_job force index (holdfast_job_ready)
-            where scope = j.scope and state = 'waiting' limit 1
-          )
-        ) as has_waiting
-      from json_table(
-        in_requests,
-        '$[*]' columns (
-          n for ordinality,
-          scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
-          maintains int path '$.maintains',
-          lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.lease',
-          ttl_ms bigint path '$.ttl_ms',
-          pins int path '$.pins',
-          counted_max int path '$.counted_max',
-          after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.after_group',
-          take_max int path '$.take_max',
-          gate bigint path '$.gate',
-          rate longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.rate',
-          shares longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.shares',
-          rate_ms bigint path '$.rate_ms'
-        )
-      ) as j
-      order by n;
-    open one_cursor;
-    one_loop: loop
-      begin
-        declare continue handler for not found set one_is_over = true;
-        fetch one_cursor
-          into one_n, one_scope, one_maintains, one_lease, one_ttl_ms, one_pins, one_counted_max, one_after_group,
-            one_take_max, one_gate, one_rate, one_shares, one_rate_ms, one_paused, one_running_due, one_lease_due,
-            one_reporting_due, one_delayed_due, one_ended_due, one_rate_due, one_key_due, one_has_waiting;
-      end;
-      if one_is_over then leave one_loop; end if;
-      -- The name's row is gone, so the server has lost data. SQLSTATE 40001 gives the error the outcome `not-applied`,
-      -- should it reach the user.
-      if one_paused is null then
-        signal sqlstate '40001' set mysql_errno = 45001,
-          message_text = 'the store was emptied, restored or failed over';
-      end if;
+  if in_plain_count > 0 then
+    call holdfast_job_apply_plain(t, in_writes, in_plain_count, applied, applied_count);
+  end if;
+  if applied_count < in_write_count then
+    call holdfast_job_apply_writes(t, in_writes, in_waits, applied, written, bytes_left);
+  end if;
 
-      set seqs = '',
-        is_cut = false,
-        has_more_due = false,
-        is_truncated = false,
-        next_due = least(
-          coalesce(one_running_due, 9000000000000000), coalesce(one_lease_due, 9000000000000000),
-          coalesce(one_reporting_due, 9000000000000000), coalesce(one_delayed_due, 9000000000000000),
-          coalesce(one_ended_due, 9000000000000000)
-        );
-      set is_due = least(
-        coalesce(next_due, 9000000000000000), coalesce(one_rate_due, 9000000000000000),
-        coalesce(one_key_due, 9000000000000000)
-      ) <= t;
-      if is_due then
-        set reserved = (request_count - one_n) * (1000 div request_count);
-        set reserved_bytes = (request_count - one_n) * (in_bytes div 2 div request_count);
-        set budget = budget - reserved, bytes_left = bytes_left - reserved_bytes, linger_ms = 0;
-        if one_running_due <= t then call holdfast_job_reclaim(one_scope, t, budget, is_cut, seqs, bytes_left); end if;
-        if one_lease_due <= t then
-          call holdfast_job_reclaim_large(one_scope, t, budget, is_cut, seqs, bytes_left);
-        end if;
-        if one_reporting_due <= t then
-          call holdfast_job_claim_unreported(one_scope, t, budget, is_cut, seqs, bytes_left);
-        end if;
-        if one_delayed_due <= t then
-          call holdfast_job_promote(one_scope, t, budget, has_more_due, seqs, bytes_left);
-        end if;
-        if one_ended_due <= t then
-          select if(max(lingers_until) > t, 60000, 0) into linger_ms from holdfast_job_name where scope = one_scope;
-          call holdfast_job_delete_expired(one_scope, t - linger_ms, budget, is_cut, seqs, bytes_left);
-        end if;
-        if one_key_due <= t then call holdfast_job_delete_keys(one_scope, t, budget, is_cut, seqs); end if;
-        if one_rate_due <= t then
-          select count(*) into has_name from holdfast_job_name where scope = one_scope for update skip locked;
-          if has_name then call holdfast_job_delete_rates(one_scope, t, budget, is_cut, seqs); end if;
-        end if;
-        set budget = budget + reserved, bytes_left = bytes_left + reserved_bytes;
-        select least(
-          coalesce(
-            (
-              select due
-              from holdfast_job force index (holdfast_job_due)
-              where scope = one_scope and state = 'running'
-              order by scope, state, due limit 1
-            ),
-            9000000000000000
-          ),
-          coalesce(
-            (
-              select expires
-              from holdfast_job_lease force index (holdfast_job_lease_expires)
-              where job_scope = one_scope
-              order by job_scope, expires limit 1
-            ),
-            9000000000000000
-          ),
-          coalesce(
-            (
-              select due
-              from holdfast_job force index (holdfast_job_due)
-              where scope = one_scope and state = 'reporting'
-              order by scope, state, due limit 1
-            ),
-            9000000000000000
-          ),
-          coalesce(
-            (
-              select due
-              from holdfast_job force index (holdfast_job_due)
-              where scope = one_scope and state = 'delayed'
-              order by scope, state, due limit 1
-            ),
-            9000000000000000
-          ),
-          coalesce(
-            (
-              select due
-              from holdfast_job force index (holdfast_job_due)
-              where scope = one_scope and state = 'ended'
-              order by scope, state, due limit 1
-            ) + linger_ms,
-            9000000000000000
-          )
-        )
-          into next_due;
-        -- A due job that is locked is tried again after 100 ms.
-        set next_due = case when is_cut or has_more_due then t when next_due <= t then t + 100 else next_due end;
-      end if;
+  if in_maintains then open due_cursor; end if;
+  open one_cursor;
+  while one_n < request_count do
+    fetch one_cursor
+      into one_n, one_scope, one_maintains, one_lease, one_ttl_ms, one_pins, one_counted_max, one_after_group,
+        one_take_max, one_gate, one_rate, one_shares, one_rate_ms, one_paused, one_pause_ms, one_has_waiting;
+    -- The name's row is gone, so the server has lost data. SQLSTATE 40001 gives the error the outcome `not-applied`,
+    -- should it reach the user.
+    if one_paused is null then
+      signal sqlstate '40001' set mysql_errno = 45001, message_text = 'the store was emptied, restored or failed over';
+    end if;
 
-      -- If the call has reached its size limit, a take with limits leaves the limiter state unchanged.
+    set seqs = '', is_due = false, has_more_due = false, is_truncated = false, next_due = 9000000000000000;
+    if one_maintains then
+      fetch due_cursor into running_due, lease_due, reporting_due, delayed_due, ended_due, rate_due, key_due;
+      set next_due = least(
+        coalesce(running_due, next_due), coalesce(lease_due, next_due), coalesce(reporting_due, next_due),
+        coalesce(delayed_due, next_due), coalesce(ended_due, next_due), next_due
+      );
+      set is_due = least(next_due, coalesce(rate_due, next_due), coalesce(key_due, next_due)) <= t;
+    end if;
+
+    if is_due then
+      set reserved = (request_count - one_n) * (1000 div request_count);
+      set reserved_bytes = (request_count - one_n) * (in_bytes div 2 div request_count);
+      set budget = budget - reserved, bytes_left = bytes_left - reserved_bytes, linger_ms = 0, is_cut = false;
+      if running_due <= t then call holdfast_job_reclaim(one_scope, t, budget, is_cut, seqs, bytes_left); end if;
+      if lease_due <= t then call holdfast_job_reclaim_large(one_scope, t, budget, is_cut, seqs, bytes_left); end if;
+      if reporting_due <= t then
+        call holdfast_job_claim_unreported(one_scope, t, budget, is_cut, seqs, bytes_left);
+      end if;
+      if delayed_due <= t then call holdfast_job_promote(one_scope, t, budget, has_more_due, seqs, bytes_left); end if;
+      if ended_due <= t then
+        select if(max(lingers_until) > t, 60000, 0) into linger_ms from holdfast_job_name where scope = one_scope;
+        call holdfast_job_delete_expired(one_scope, t - linger_ms, budget, is_cut, seqs, bytes_left);
+      end if;
+      if key_due <= t then call holdfast_job_delete_keys(one_scope, t, budget, is_cut, seqs); end if;
+      if rate_due <= t then
+        select count(*) into has_name from holdfast_job_name where scope = one_scope for update skip locked;
+        if has_name then call holdfast_job_delete_rates(one_scope, t, budget, is_cut, seqs); end if;
+      end if;
+      set budget = budget + reserved, bytes_left = bytes_left + reserved_bytes;
+      call holdfast_job_next_due(one_scope, linger_ms, next_due);
+      -- A due job that is locked is tried again after 100 ms.
+      set next_due = case when is_cut or has_more_due then t when next_due <= t then t + 100 else next_due end;
+    end if;
+
+    take: begin
+      if one_lease is null or one_pause_ms is not null then leave take; end if;
       if one_shares is null then
-        if (one_has_waiting or is_due) and one_lease is not null and not one_paused then
+        if one_paused or (one_has_waiting is null and not is_due) then leave take; end if;
+        -- Most names have one group, which needs no search.
+        select min(grp), max(grp) into first_group, last_group
+          from holdfast_job force index (holdfast_job_ready)
+          where scope = one_scope and state = 'waiting';
+        if first_group = last_group then
+          call holdfast_job_lease_group(
+            one_scope, t, one_lease, one_ttl_ms, one_pins, one_counted_max, room, is_truncated, seqs, first_group,
+            one_take_max, taken
+          );
+        elseif first_group is not null then
           call holdfast_job_lease_round_robin(
             one_scope, t, one_lease, one_ttl_ms, one_pins, one_counted_max, room, is_truncated, seqs, one_after_group,
             one_take_max
           );
         end if;
       elseif room <= 0 and one_take_max > 0 then
+        -- The call has reached its size limit, so the limiter state stays unchanged.
         set is_truncated = true;
       else
         if in_waits then
@@ -2752,17 +3045,20 @@ begin
           );
         end if;
       end if;
-      set results = concat(results, ',[', next_due, ',', has_more_due, ',', is_truncated, seqs, ']'),
-        all_seqs = concat(all_seqs, seqs);
-    end loop;
-    close one_cursor;
-  end;
+    end;
+    set results = concat(
+        results, ',[', next_due, ',', has_more_due, ',', is_truncated, ',', coalesce(one_pause_ms, 0), seqs, ']'
+      ),
+      all_seqs = concat(all_seqs, seqs);
+  end while;
+  close one_cursor;
+  if in_maintains then close due_cursor; end if;
 
   if in_sweeps then call holdfast_job_sweep_orphans(has_more_orphans, bytes_left); end if;
   commit;
   set is_committed = true;
   set session innodb_lock_wait_timeout = session_timeout;
-  select 'call' as part, t, written, has_more_orphans, substring(results, 2) as results;
+  select 'call' as part, t, applied, written, has_more_orphans, substring(results, 2) as results;
   if all_seqs <> '' then
     set seqs_json = concat('[', substring(replace(all_seqs, '-', ''), 2), ']');
     select 'job' as part, seq, if(state = 'running', mark, null) as ready, id, state, status, input, meta, grp,
@@ -2778,116 +3074,7 @@ begin
       straight_join holdfast_job force index (holdfast_job_seq) on seq = wanted;
   end if;
 
-  -- A survey gives a worker with limits what it needs to compute the shares of its next take.
-  if in_surveys is not null then
-    begin
-      declare one_n int;
-      declare one_request int;
-      declare one_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin;
-      declare one_after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
-      declare one_groups_max int;
-      declare one_waiting_max int;
-      declare one_is_over boolean default false;
-      -- The limiter version (`gate`) is read before the counts.
-      declare one_cursor cursor for
-        select *
-        from json_table(
-          in_surveys,
-          '$[*]' columns (
-            n for ordinality,
-            request int path '$.request',
-            scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$.scope',
-            after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.after_group',
-            groups_max int path '$.groups_max',
-            waiting_max int path '$.waiting_max'
-          )
-        ) as j
-        order by n;
-      open one_cursor;
-      one_loop: loop
-        begin
-          declare continue handler for not found set one_is_over = true;
-          fetch one_cursor into one_n, one_request, one_scope, one_after_group, one_groups_max, one_waiting_max;
-        end;
-        if one_is_over then leave one_loop; end if;
-        select 'gate' as part, one_request as request, gate, rate
-          from holdfast_job_name
-          where scope = one_scope and not paused;
-        select 'running' as part, one_request as request, grp, count(*) as running
-          from holdfast_job force index (holdfast_job_ready)
-          where scope = one_scope and state = 'running'
-          group by grp;
-        call holdfast_job_groups(one_scope, one_after_group, one_groups_max, found_groups, group_count);
-        if group_count > 0 then
-          set waiting_max = one_waiting_max;
-          begin
-            declare busy_n int;
-            declare busy_grp varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
-            declare busy_is_over boolean default false;
-            declare busy_cursor cursor for
-              select *
-              from json_table(
-                found_groups,
-                '$[*]' columns (
-                  n for ordinality, grp varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.grp'
-                )
-              ) as j
-              order by n;
-            open busy_cursor;
-            busy_loop: loop
-              begin
-                declare continue handler for not found set busy_is_over = true;
-                fetch busy_cursor into busy_n, busy_grp;
-              end;
-              if busy_is_over then leave busy_loop; end if;
-              select count(*) into waiting
-                from (
-                  select 1
-                  from holdfast_job force index (holdfast_job_ready)
-                  where scope = one_scope and state = 'waiting' and grp = busy_grp limit waiting_max
-                ) as counted;
-              select 'group' as part, one_request as request, busy_grp as grp, waiting,
-                (select rate from holdfast_job_rate where scope = one_scope and grp = busy_grp) as rate;
-            end loop;
-            close busy_cursor;
-          end;
-        end if;
-      end loop;
-      close one_cursor;
-    end;
-  end if;
-end
-;
-
--- If any of `in_checked`, a JSON array of scopes, is in a timed pause, this changes nothing and returns those pauses.
-create procedure if not exists holdfast_job_exchange_unless_paused(
-  in_writes longtext character set utf8mb4 collate utf8mb4_0900_bin,
-  in_requests longtext character set utf8mb4 collate utf8mb4_0900_bin,
-  in_surveys longtext character set utf8mb4 collate utf8mb4_0900_bin,
-  in_waits boolean,
-  in_sweeps boolean,
-  in_bytes bigint,
-  in_checked longtext character set utf8mb4 collate utf8mb4_0900_bin
-) modifies sql data sql security invoker
-begin
-  declare t bigint default (timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000);
-  declare pauses int;
-
-  select count(*) into pauses from holdfast_job_pause where expires > t;
-  if pauses > 0 then
-    select count(*) into pauses
-      from json_table(
-        in_checked, '$[*]' columns (wanted varchar(310) character set utf8mb4 collate utf8mb4_0900_bin path '$')
-      ) as j
-      straight_join holdfast_job_pause on scope = wanted
-      where expires > t;
-  end if;
-
-  if pauses = 0 then
-    call holdfast_job_exchange_batch(in_writes, in_requests, in_surveys, in_waits, in_sweeps, in_bytes);
-  else
-    select 'pause' as part, scope, expires - t as left_ms from holdfast_job_pause where expires > t;
-  end if;
+  if in_surveys is not null then call holdfast_job_survey(in_surveys, t); end if;
 end
 ;
 

@@ -13,9 +13,11 @@ import {
   newJob,
   onBothServers,
   outcomes,
+  readsOf,
   renew,
   statusOf,
   takeOf,
+  texts,
 } from '../jobs.ts'
 import { pollCases } from '../poll-cases.ts'
 
@@ -28,11 +30,108 @@ onBothServers('jobs', (server) => {
   describe('a batch', () => {
     lockCases(server)
     limitCases(server)
+    setCases(server)
   })
   describe('a transaction', () => transactionCases(server))
   describe('the lease of a large job', () => leaseCases(server))
   describe('the shared poll', () => pollCases(server))
 })
+
+function setCases({ engine, open, connect }: JobsOnServer): void {
+  const append = (id: string, more = {}) => ({
+    id,
+    lease: 'L',
+    receipt: 'r',
+    entries: [{ value: `first of ${id} 🏔` }, { key: 'k', value: 'second' }],
+    ...more,
+  })
+  const finish = (id: string, more = {}) => ({ ...end(id), receipt: 'r', ...more })
+
+  test('applies appends and ends together as it would one by one', async () => {
+    const [{ add, exchange, store, scope, get }, tx] = [await open(), await connect()]
+    const names = ['step', 'done', 'again', 'stale', 'behind', 'held', 'twice', 'next']
+    const special = [newJob('child', { hasParent: true }), newJob('large', { input: large })]
+    await add([...names.map((id) => newJob(id)), ...special])
+    await exchange({ take: takeOf(10) })
+    await exchange({ writes: [append('again')] })
+    await begin(tx)
+    await tx.query(lockJob, [scope, 'held'])
+    const waits = await lockWaits(tx)
+
+    const { written } = await exchange({
+      writes: [
+        append('again'),
+        append('step', { seen: 0, attempt: 7 }),
+        finish('stale', { lease: 'other' }),
+        append('done', finish('done')),
+        append('behind', { seen: 1 }),
+        append('held'),
+        append('twice'),
+        finish('child'),
+        finish('twice', { receipt: 's', seen: 2 }),
+        finish('large'),
+        finish('missing'),
+      ],
+    })
+    expect(written.map((result) => Object.values(result).join(' '))).toEqual([
+      'repeated running running 2',
+      'applied running running 2',
+      'refused running running 0',
+      'applied ended completed 2',
+      'behind running running 0',
+      'locked',
+      'applied running running 2',
+      'applied reporting completed 0',
+      'applied ended completed 2',
+      'applied ended completed 0',
+      'absent',
+    ])
+    expect(await lockWaits(tx)).toBe(waits)
+    await tx.query('commit')
+    for (const id of ['again', 'step', 'done', 'twice'])
+      expect(await store.journal('a', id, 0, 9)).toMatchObject(append(id).entries)
+    for (const id of ['stale', 'behind', 'held', 'next'])
+      expect(await get(id)).toMatchObject({ state: 'running', entries: 0, receipt: undefined })
+    expect(await get('step')).toMatchObject({ lease: 'L', receipt: 'r', attempt: 7 })
+    expect(await get('done')).toMatchObject({ lease: undefined, result: 'done', attempt: 1 })
+    const [leases] = await tx.query('select 1 from holdfast_job_lease where job_scope = ?', [scope])
+    expect(leases).toEqual([])
+  })
+
+  test('repeats or refuses a single append', async () => {
+    const { add, exchange, store } = await open()
+    await add([newJob('run')])
+    await exchange({ take: takeOf(1) })
+    const results = []
+    for (const more of [{}, {}, { receipt: 's', lease: 'other' }, { receipt: 's', seen: 0 }]) {
+      const writes = [append('run', { entries: [{ value: '🏔' }], ...more })]
+      results.push(...(await exchange({ writes })).written)
+    }
+    expect(outcomes(results)).toEqual(['applied', 'repeated', 'refused', 'behind'])
+    expect(await store.journal('a', 'run', 0, 9)).toMatchObject([{ value: '🏔' }])
+  })
+
+  test('needs neither a statement for each job nor a scan, whatever the statistics say', async () => {
+    const { add, exchange, pool } = await open({ connectionLimit: 1 })
+    await pool.query('analyze table holdfast_job, holdfast_job_entry, holdfast_job_lease')
+    await add(texts(1_000).map((id) => newJob(`backlog-${id}`, { delayMs: 60_000 })))
+    const batch = texts(40)
+    async function statementsOf(call: () => Promise<unknown>): Promise<number> {
+      const count = async () =>
+        (await statusOf(pool, 'session', 'Com_insert%')) +
+        (await statusOf(pool, 'session', 'Com_update%'))
+      const before = await count()
+      expect(await readsOf(pool, call)).toBeLessThan(1_000)
+      return (await count()) - before
+    }
+    const inserts = await statementsOf(() => add(batch.map((id) => newJob(id))))
+    // MariaDB's default `innodb_autoinc_lock_mode` rules out a single insert.
+    if (engine === 'mysql') expect(inserts).toBe(1)
+    await exchange({ take: takeOf(40) })
+    const writes = batch.map((id) => append(id, finish(id)))
+    expect(await statementsOf(() => exchange({ writes }))).toBeLessThan(5)
+  })
+}
 
 function lockCases({ open, connect }: JobsOnServer): void {
   test('waits for no locked id, key, job or name, and applies the rest', async () => {

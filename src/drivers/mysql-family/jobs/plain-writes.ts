@@ -1,0 +1,72 @@
+/**
+ * The commonest writes append entries or end a job, under its lease. They have cheaper procedures, which leave a write to the
+ * general one unless it applies.
+ */
+import type { Exchange, JobWrite } from '../../../core/ports/jobs/job-exchange.ts'
+import { repeatKeyOf } from '../../shared/jobs/write-rules.ts'
+import type { MysqlStatements } from '../client.ts'
+import { callProcedure } from './call-procedure.ts'
+import { plainLengthMax } from './sql.ts'
+
+export interface ScopedExchange {
+  readonly scope: string
+  readonly exchange: Exchange
+}
+
+/** What `holdfast_job_apply_plain` implements. A write with any other field is not plain. */
+const plainFields = new Set(['id', 'lease', 'receipt', 'seen', 'entries', 'attempt', 'move'])
+
+function isPlain(write: JobWrite): boolean {
+  if (write.lease === undefined || write.receipt === undefined) return false
+  if (write.move !== undefined && write.move.to !== 'end') return false
+  if (repeatKeyOf(write) !== undefined) return false
+  return Object.entries(write).every(
+    ([field, value]) => value === undefined || plainFields.has(field),
+  )
+}
+
+function lengthOf({ entries = [], move }: JobWrite): number {
+  const resultLength = move?.to === 'end' ? move.result.length : 0
+  return entries.reduce((sum, { value }) => sum + value.length, resultLength)
+}
+
+/** The writes that `holdfast_job_apply_plain` may apply ahead of the others. */
+export function findPlainWrites(
+  requests: readonly ScopedExchange[],
+  waits: boolean,
+): ReadonlySet<JobWrite> {
+  const plain = new Set<JobWrite>()
+  const all = requests.flatMap(({ exchange }) => exchange.writes)
+  // A call that waits must lock its jobs in order.
+  if (waits && all.length > 1) return plain
+  // A retry depends on whether another job, which holds its unique key, has ended before it.
+  if (all.some(({ move }) => move?.to === 'retry')) return plain
+  if (all.reduce((sum, write) => sum + lengthOf(write), 0) > all.length * plainLengthMax)
+    return plain
+
+  const writeCounts = new Map<string, number>()
+  for (const { id } of all) writeCounts.set(id, (writeCounts.get(id) ?? 0) + 1)
+  for (const write of all) if (writeCounts.get(write.id) === 1 && isPlain(write)) plain.add(write)
+  return plain
+}
+
+/** @returns the outcome as text, if the batch is a single append of one entry and that has applied. */
+export async function appendAlone(
+  statements: MysqlStatements,
+  requests: readonly ScopedExchange[],
+): Promise<string | undefined> {
+  if (requests.length !== 1) return undefined
+  const { scope, exchange } = requests[0] as ScopedExchange
+  if (exchange.tends || exchange.take || exchange.survey) return undefined
+  if (exchange.writes.length !== 1) return undefined
+  const write = exchange.writes[0] as JobWrite
+  const { id, lease, receipt, seen, entries, move, attempt } = write
+  if (entries?.length !== 1 || move !== undefined || attempt !== undefined) return undefined
+  const value = entries[0]?.value
+  // The general procedure refuses half of a surrogate pair, which a parameter would replace silently.
+  if (!isPlain(write) || !value?.isWellFormed()) return undefined
+
+  const values = [scope, id, lease, receipt, seen, value].map((given) => given ?? null)
+  const [row] = await callProcedure(statements, 'holdfast_job_append', values)
+  return row?.written == null ? undefined : String(row.written)
+}
