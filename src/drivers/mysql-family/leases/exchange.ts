@@ -23,6 +23,18 @@ export interface StepReply extends LeaseReply {
   readonly held: boolean
 }
 
+/** The result of `holdfast_lease_exchange_many`. */
+interface BatchRow {
+  readonly done: string
+  readonly token: string
+  readonly replies: string | null
+}
+
+/** The procedures keep a set of steps in 64 bits. */
+const stepsMax = 64
+/** Fewer steps cost less one by one than by sets. */
+const plainStepsMin = 4
+
 export function createExchange(
   connection: MysqlConnection,
 ): (step: LeaseStep) => Promise<StepReply> {
@@ -33,8 +45,7 @@ export function createExchange(
       'holdfast_lease_exchange',
       values.map((value) => value ?? null),
     )
-    const { held, token, ms } = rows[0] as { held: number; token: string; ms: number }
-    return { held: Number(held) === 1, token: BigInt(token), ms }
+    return parseReply((rows[0] as { reply: string }).reply)
   }
 
   async function send(
@@ -43,18 +54,25 @@ export function createExchange(
     // A single step can wait for its row, so it is not awaited here, where it would hold up later batches.
     if (steps.length === 1) return steps.map(sendAlone)
     const sorted = steps.toSorted(byName)
-    const [rows = []] = await connection.call('holdfast_lease_exchange_many', [
-      JSON.stringify(sorted),
-    ])
-    const replies = (rows[0] as { replies: string }).replies.split(',')
-    return steps.map((step) => {
-      const reply = replies[sorted.indexOf(step)] as string
-      return reply === 'skipped' ? sendAlone(step) : parseReply(reply)
-    })
+    const values = [JSON.stringify(sorted), sorted.length, plainStepMask(sorted)]
+    const [rows = []] = await connection.call('holdfast_lease_exchange_many', values)
+    const row = rows[0] as BatchRow
+    const done = BigInt(row.done)
+    const replies = (row.replies ?? '').split(',').values()
+    const results = new Map<LeaseStep, StepReply | Promise<StepReply>>()
+    for (const [index, step] of sorted.entries()) {
+      if (done & bitOf(index)) {
+        results.set(step, uncontendedReply(step, row))
+        continue
+      }
+      const reply = replies.next().value as string
+      results.set(step, reply === 'skipped' ? sendAlone(step) : parseReply(reply))
+    }
+    return steps.map((step) => results.get(step) as StepReply | Promise<StepReply>)
   }
 
   return createBatcher({
-    sizeMax: 64,
+    sizeMax: stepsMax,
     inFlightMax: 4,
     failuresMax: 2,
     defer: setImmediate,
@@ -66,6 +84,28 @@ export function createExchange(
 /** The order in which every process locks the names. */
 const byName = (one: LeaseStep, other: LeaseStep): number =>
   Number(one.name > other.name) - Number(one.name < other.name)
+
+const bitOf = (index: number): bigint => 1n << BigInt(index)
+
+/** The steps that `holdfast_lease_uncontended` may run. */
+function plainStepMask(sorted: readonly LeaseStep[]): bigint {
+  let mask = 0n
+  let count = 0
+  for (const [index, { name, attempt, oldAttempt, oldToken }] of sorted.entries()) {
+    const sharesName = sorted[index - 1]?.name === name || sorted[index + 1]?.name === name
+    const onlyAcquires = oldAttempt === undefined
+    const onlyReleases = attempt === undefined && oldToken !== undefined
+    if (sharesName || !(onlyAcquires || onlyReleases)) continue
+    mask |= bitOf(index)
+    count += 1
+  }
+  return count < plainStepsMin ? 0n : mask
+}
+
+function uncontendedReply({ ttlMs }: LeaseStep, { token }: BatchRow): StepReply {
+  if (ttlMs === undefined) return { held: true, token: 0n, ms: 0 }
+  return { held: false, token: BigInt(token), ms: ttlMs }
+}
 
 function parseReply(text: string): StepReply {
   const [held, token = '0', us] = text.split(' ')

@@ -10,10 +10,13 @@ import { orderTakes, type RateEngine, rateStore } from '../../shared/rates/rate-
 import { capacityOf } from '../../shared/rates/remaining.ts'
 import { blockKeyOf, lastResults, type StepResult } from '../../shared/rates/steps.ts'
 import type { MysqlConnection } from '../client.ts'
+import { type RunAnswer, resultAt, toRuns } from './runs.ts'
 
-type TakeRow = [allowed: boolean, ...states: [used: number, previous: number][]]
-
-const costPath = (request: number, limit: number): string => `$[${request}][${limit}][5]`
+/** The result of `holdfast_rate_take`. */
+interface TakeRow {
+  readonly now_ms: number | string
+  readonly answers: string
+}
 
 /** The database must have the tables and procedures of rate limits: see `schema.ts`. */
 export function mysqlRates(
@@ -22,34 +25,23 @@ export function mysqlRates(
 ): RateStore {
   const encodeLimit = (limit: RateAsk): readonly (string | number)[] => {
     const { key, algorithm, count, everyMs, cost } = limit
-    return [scopeOf(namespace, key), algorithm, count, everyMs, capacityOf(limit), cost]
+    const block = scopeOf(namespace, blockKeyOf(key))
+    return [scopeOf(namespace, key), algorithm, count, everyMs, capacityOf(limit), cost, block]
   }
   const engine: RateEngine = {
     capabilities: { forgets: 'a failover to an asynchronous replica takes back the last moments' },
     take: splitOnRefusal(async (requests) => {
-      const encoded = requests.map((limits) => limits.map(encodeLimit))
-      const keys = new Set(encoded.flat().map(([key]) => key))
-      const blockKeys = requests.flatMap((limits, index) =>
-        limits.map(({ key }, place) => [
-          scopeOf(namespace, blockKeyOf(key)),
-          costPath(index, place),
-        ]),
-      )
-      const values = [[...keys], encoded, blockKeys].map((value) => JSON.stringify(value))
-      const resultSets = await connection.call('holdfast_rate_take', values)
-      const [[row], blocked] = resultSets as [
-        [{ now_ms: number | string; answers: string }],
-        { blocks: string }[]?,
-      ]
-      const blocks = JSON.parse(blocked?.[0]?.blocks ?? '{}') as Record<string, number>
-      const nowMs = Number(row.now_ms)
-      const results = JSON.parse(`[${row.answers.slice(0, -1)}]`) as readonly TakeRow[]
-      return results.map(([allowed, ...usage], index) => {
-        const states = usage.map(([used, previous], place) => {
-          return { nowMs, used, previous, blockedMs: blocks[costPath(index, place)] }
-        })
-        return { allowed, states }
-      })
+      const { runs, places } = toRuns(requests)
+      const encoded = runs.map(({ limits, times, isAlone }) => ({
+        times,
+        alone: Number(isAlone),
+        limits: limits.map(encodeLimit),
+      }))
+      const limitCount = runs.reduce((sum, { limits }) => sum + limits.length, 0)
+      const values = [JSON.stringify(encoded), runs.length, limitCount]
+      const [[row]] = (await connection.call('holdfast_rate_take', values)) as [[TakeRow]]
+      const answers = JSON.parse(`[${row.answers}]`) as readonly RunAnswer[]
+      return places.map((place) => resultAt(place, answers, Number(row.now_ms)))
     }),
     apply: splitOnRefusal(async (requests) => {
       const steps = requests

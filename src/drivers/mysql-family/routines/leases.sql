@@ -146,33 +146,173 @@ create procedure if not exists holdfast_lease_exchange(
   in_is_fair boolean
 ) modifies sql data sql security invoker
 begin
-  declare was_held boolean;
+  declare was_held, is_granted boolean default false;
+  declare may_be_free boolean default in_old is null;
   declare new_token, us bigint;
   declare exit handler for sqlexception begin rollback; resignal; end;
 
   set transaction isolation level read committed;
   start transaction;
-  call holdfast_lease_step(
-    in_name, in_old, in_old_token, in_attempt, in_ttl_ms, in_holder, in_capacity, in_is_fair, was_held, new_token, us
-  );
+  -- A single try of a held name must take no lock.
+  if may_be_free and in_is_fair is null then
+    select count(*) = 0 into may_be_free from holdfast_lease_holder where name = in_name;
+  end if;
+
+  -- A name without holders and waiters takes two statements. The first locks it, and leaves its next token in
+  -- `last_insert_id()`. If the name is in use after all, that token is skipped.
+  if may_be_free then
+    set new_token = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) * 128 div 125;
+    insert into holdfast_lease (name, token)
+      values (in_name, last_insert_id(new_token))
+      on duplicate key update token = last_insert_id(greatest(token + 1, new_token));
+    set new_token = last_insert_id(), us = in_ttl_ms * 1000;
+    insert into holdfast_lease_holder (name, attempt, token, ends, capacity, holder)
+      select in_name, in_attempt, new_token, timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) + us,
+        in_capacity, in_holder
+      from dual
+      where (select 1 from holdfast_lease_holder as h where h.name = in_name limit 1) is null
+        and (select 1 from holdfast_lease_waiter as w where w.name = in_name limit 1) is null;
+    set is_granted = row_count() = 1;
+  end if;
+
+  if not is_granted then
+    call holdfast_lease_step(
+      in_name, in_old, in_old_token, in_attempt, in_ttl_ms, in_holder, in_capacity, in_is_fair, was_held, new_token, us
+    );
+  end if;
   commit;
-  select was_held as held, cast(new_token as char) as token, cast(us / 1000 as double) as ms;
+  select concat_ws(' ', was_held, new_token, us) as reply;
 end
 ;
 
--- Runs several steps in one transaction. It skips a name whose row is locked, which must not delay the others. It can
--- still wait for a row that is being inserted, so callers sort the steps by name. The replies are sent after the
--- commit, so a slow client holds no lock.
+-- Runs by sets the steps of a batch that meet no rival: the acquisition of a name without holders and waiters, and the
+-- release of a lease without waiters. A set of steps is a bit mask, whose lowest bit is the first step.
+--
+-- `in_plain` has the steps that only acquire or only release, and are alone with their name. `out_done` has those that
+-- succeeded. Every lease that it grants has the token `out_token`.
+create procedure if not exists holdfast_lease_uncontended(
+  in_steps longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_plain bigint unsigned,
+  out out_done bigint unsigned,
+  out out_token bigint
+) modifies sql data sql security invoker
+begin
+  declare t bigint;
+  declare locked, granted, released bigint unsigned;
+
+  -- Only an insert can wait for a name. So the rows of all steps are created first, in order.
+  insert into holdfast_lease (name, token)
+    select s.name, 0
+    from json_table(
+      in_steps,
+      '$[*]' columns (n for ordinality, name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name')
+    ) as s
+    where (select 1 from holdfast_lease as known where known.name = s.name) is null
+    order by s.n
+    on duplicate key update token = holdfast_lease.token;
+
+  -- MySQL can lock rows in a join with `json_table` only if that is in a derived table with a limit.
+  select bit_or(1 << (s.n - 1)) into locked
+    from (
+      select *
+      from json_table(
+        in_steps,
+        '$[*]' columns (n for ordinality, name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name')
+      ) as given
+      where in_plain >> (n - 1) & 1 limit 64
+    ) as s
+    straight_join holdfast_lease as l force index (primary) on l.name = s.name
+    for update skip locked;
+
+  -- This is a statement of its own, so that its snapshot is newer than the locks.
+  set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6));
+  set out_token = t * 128 div 125;
+  select bit_or((s.old_attempt is null) << (s.n - 1)), bit_or((s.old_attempt is not null) << (s.n - 1))
+    into granted, released
+    from json_table(
+      in_steps,
+      '$[*]' columns (
+        n for ordinality,
+        name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name',
+        old_attempt varchar(64) character set ascii collate ascii_bin path '$.oldAttempt',
+        old_token bigint path '$.oldToken'
+      )
+    ) as s
+    where locked >> (s.n - 1) & 1
+      and (select 1 from holdfast_lease_waiter as w force index (primary) where w.name = s.name limit 1) is null
+      and if(
+        s.old_attempt is null,
+        (select l.token from holdfast_lease as l where l.name = s.name) < out_token
+          and (select 1 from holdfast_lease_holder as h force index (primary) where h.name = s.name limit 1) is null,
+        (
+          select h.token = s.old_token and h.ends > t
+          from holdfast_lease_holder as h
+          where h.name = s.name and h.attempt = s.old_attempt
+        )
+      );
+
+  if granted > 0 then
+    insert into holdfast_lease (name, token)
+      select s.name, out_token
+      from json_table(
+        in_steps,
+        '$[*]' columns (n for ordinality, name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name')
+      ) as s
+      where granted >> (s.n - 1) & 1
+      on duplicate key update token = out_token;
+    insert into holdfast_lease_holder (name, attempt, token, ends, capacity, holder)
+      select s.name, s.attempt, out_token, t + s.ttl_ms * 1000, s.capacity, s.holder
+      from json_table(
+        in_steps,
+        '$[*]' columns (
+          n for ordinality,
+          name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name',
+          attempt varchar(64) character set ascii collate ascii_bin path '$.attempt',
+          ttl_ms bigint path '$.ttlMs',
+          holder varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.holder',
+          capacity int path '$.capacity'
+        )
+      ) as s
+      where granted >> (s.n - 1) & 1;
+  end if;
+
+  if released > 0 then
+    -- The filter is in the derived table, so that the deletion does not lock the leases of the other steps.
+    delete h
+      from (
+        select *
+        from json_table(
+          in_steps,
+          '$[*]' columns (
+            n for ordinality,
+            name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name',
+            old_attempt varchar(64) character set ascii collate ascii_bin path '$.oldAttempt'
+          )
+        ) as given
+        where released >> (n - 1) & 1 limit 64
+      ) as s
+      straight_join holdfast_lease_holder as h force index (primary) on h.name = s.name and h.attempt = s.old_attempt;
+  end if;
+  set out_done = granted | released;
+end
+;
+
+-- Runs up to 64 steps in one transaction: by sets where it can, and the rest one by one, for which it has `replies`. It
+-- skips a name whose row is locked, which must not delay the others. It can still wait for a row that is being
+-- inserted, so callers sort the steps by name. The replies are sent after the commit, so a slow client holds no lock.
 create procedure if not exists holdfast_lease_exchange_many(
-  in_steps longtext character set utf8mb4 collate utf8mb4_0900_bin
+  in_steps longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_count int,
+  in_plain bigint unsigned
 ) modifies sql data sql security invoker
 begin
   declare one_name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin;
   declare one_old, one_attempt varchar(64) character set ascii collate ascii_bin;
   declare one_holder varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
-  declare one_old_token, one_ttl_ms, one_capacity, new_token, us bigint;
+  declare one_old_token, one_ttl_ms, one_capacity, new_token, us, shared_token bigint;
   declare one_is_fair, was_held, is_available boolean;
-  declare remaining int default json_length(in_steps);
+  declare done bigint unsigned default 0;
+  declare remaining int;
   declare replies text character set ascii;
   declare steps cursor for
     select name, old_attempt, old_token, attempt, ttl_ms, holder, capacity, is_fair
@@ -190,12 +330,15 @@ begin
         is_fair int path '$.isFair'
       )
     ) as given
+    where not (done >> (n - 1) & 1)
     order by n;
   declare exit handler for sqlexception begin rollback; resignal; end;
 
   set transaction isolation level read committed;
   start transaction;
-  open steps;
+  if in_plain > 0 then call holdfast_lease_uncontended(in_steps, in_plain, done, shared_token); end if;
+  set remaining = in_count - bit_count(done);
+  if remaining > 0 then open steps; end if;
   while remaining > 0 do
     fetch steps into one_name, one_old, one_old_token, one_attempt, one_ttl_ms, one_holder, one_capacity, one_is_fair;
     select count(*) into is_available from holdfast_lease where name = one_name for update skip locked;
@@ -210,9 +353,8 @@ begin
     set replies = concat_ws(',', replies, if(is_available, concat_ws(' ', was_held, new_token, us), 'skipped'));
     set remaining = remaining - 1;
   end while;
-  close steps;
   commit;
-  select replies;
+  select cast(done as char) as done, cast(shared_token as char) as token, replies;
 end
 ;
 

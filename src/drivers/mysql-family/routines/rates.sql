@@ -1,26 +1,190 @@
 -- Rate limits. Times are in milliseconds, by the server's clock. `shared/rates/remaining.ts` explains the three numbers
 -- of a limit. Every call locks its rows in key order, so that no two callers deadlock.
 
--- Decides each request of `in_questions`, which is a list of limits as `[name, kind, refill, span, capacity, cost]`. A
--- request consumes from all its limits or from none. Returns the time, and `[allowed, [used, earlier], …],` for each
--- request.
+-- Decides `in_times` equal requests in the caller's transaction, which has locked their rows. `in_limits` is a list of
+-- `[name, kind, refill, span, capacity, cost, name of its block]`. A request consumes from all its limits or from none.
+-- `out_answer` is `[how many are allowed, [used before them, earlier, time left of a block], …]`.
 --
 -- It also reads rows that were stored under other options, and saves such a row before a lossy write, as
 -- `shared/rates/stored-rate.ts` describes. The saved row's name begins with `!`, and the lock of its original protects
 -- it.
 create procedure if not exists holdfast_rate_decide(
-  in_keys longtext character set utf8mb4 collate utf8mb4_0900_bin,
-  in_questions longtext character set utf8mb4 collate utf8mb4_0900_bin
+  in_now bigint,
+  in_limits longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_times int,
+  out out_answer text character set ascii
 ) modifies sql data sql security invoker
 begin
-  declare t, used_now, earlier_now, earlier_in_period, refill, span, capacity, cost, lifetime bigint;
-  declare row_at_ms, row_used, row_earlier, row_every_ms, per_call, passed bigint;
-  declare question, place int default 0;
-  declare swept_max int default 2 * json_length(in_keys);
-  declare allowed, is_lossy, is_original boolean;
+  declare used_now, earlier_now, earlier_in_period, refill, span, capacity, cost, lifetime, blocked_ms bigint;
+  declare row_at_ms, row_used, row_earlier, row_every_ms, per_call, passed, room bigint;
+  declare allowed int default in_times;
+  declare limit_count int default json_length(in_limits);
+  declare place int default 0;
+  declare is_lossy, is_original boolean;
+  declare one_name, block_name varchar(512) character set utf8mb4 collate utf8mb4_0900_bin;
+  declare kind varchar(20) character set ascii;
+  declare ask longtext character set utf8mb4 collate utf8mb4_0900_bin;
+  declare states, lossy_places text character set ascii default '';
+
+  while place < limit_count do
+    set ask = json_extract(in_limits, concat('$[', place, ']'));
+    set one_name = json_value(ask, '$[0]'),
+      kind = json_value(ask, '$[1]'),
+      refill = json_value(ask, '$[2]'),
+      span = json_value(ask, '$[3]'),
+      capacity = json_value(ask, '$[4]'),
+      cost = json_value(ask, '$[5]'),
+      block_name = json_value(ask, '$[6]');
+    select coalesce(max(ends_ms) - in_now, 0) into blocked_ms
+      from holdfast_rate force index (primary)
+      where name = block_name and ends_ms > in_now;
+    set used_now = 0, earlier_now = 0, earlier_in_period = null, is_lossy = false;
+    begin
+      declare limits cursor for
+        select name = one_name, at_ms, used, earlier, every_ms, ends_ms - at_ms
+        from holdfast_rate force index (primary)
+        where name in (one_name, concat('!', one_name)) and ends_ms > in_now;
+      declare exit handler for not found begin end;
+      open limits;
+      loop
+        fetch limits into is_original, row_at_ms, row_used, row_earlier, row_every_ms, lifetime;
+        -- A stored bucket can have the lifetime of a window. Its own rule still recognizes it.
+        set per_call = if(
+          lifetime <> 2 * row_every_ms
+            or kind = 'bucket' and row_every_ms = span and lifetime = row_used div refill + 1,
+          row_every_ms, 1
+        );
+
+        set is_lossy = is_lossy
+          or is_original
+            and (
+              row_every_ms <> span
+              or per_call <> if(kind = 'bucket', span, 1)
+              or row_used > capacity * per_call
+              or row_earlier > refill
+            );
+
+        if kind = 'bucket' then
+          set used_now = greatest(
+            used_now,
+            least(cast(row_used as decimal(40)), capacity * per_call) * span div per_call
+              - greatest(0, in_now - row_at_ms) * refill
+          );
+        else
+          set passed = in_now div span - row_at_ms div span,
+            row_used = least(refill, (row_used + per_call - 1) div per_call);
+          set row_earlier = case passed when 0 then least(refill, row_earlier) when 1 then row_used else 0 end;
+          set used_now = greatest(used_now, if(passed = 0, row_used, 0)),
+            earlier_now = greatest(earlier_now, row_earlier);
+          if row_every_ms = span then
+            set earlier_in_period = greatest(coalesce(earlier_in_period, 0), row_earlier);
+          end if;
+        end if;
+      end loop;
+    end;
+    set earlier_now = coalesce(earlier_in_period, earlier_now);
+    set room = capacity * span - used_now * if(kind = 'bucket', 1, span)
+      - if(kind = 'sliding-window', earlier_now * (span - in_now % span), 0);
+    set allowed = case
+      when blocked_ms > 0 or room < 0 then 0
+      when cost = 0 then allowed
+      else least(allowed, room div (cost * span))
+    end;
+    if is_lossy then set lossy_places = concat(lossy_places, ',', place); end if;
+    set states = concat(states, ',[', used_now, ',', earlier_now, ',', blocked_ms, ']'), place = place + 1;
+  end while;
+
+  -- The second pass over the limits writes, now that the requests are decided.
+  set out_answer = concat('[', allowed, states, ']'), place = 0;
+  while allowed > 0 and place < limit_count do
+    set ask = json_extract(in_limits, concat('$[', place, ']'));
+    set one_name = json_value(ask, '$[0]'),
+      kind = json_value(ask, '$[1]'),
+      refill = json_value(ask, '$[2]'),
+      span = json_value(ask, '$[3]'),
+      cost = json_value(ask, '$[5]'),
+      used_now = json_extract(out_answer, concat('$[', place + 1, '][0]')),
+      earlier_now = json_extract(out_answer, concat('$[', place + 1, '][1]'));
+    if cost > 0 then
+      if find_in_set(place, lossy_places) then
+        replace into holdfast_rate (name, at_ms, used, earlier, every_ms, ends_ms)
+          select concat('!', name), at_ms, used, earlier, every_ms, ends_ms
+          from holdfast_rate
+          where name = one_name;
+      end if;
+      set used_now = used_now + allowed * cost * if(kind = 'bucket', span, 1);
+      set lifetime = used_now div refill + 1;
+      update holdfast_rate
+        set at_ms = in_now,
+          every_ms = span,
+          used = used_now,
+          earlier = earlier_now,
+          ends_ms = in_now + if(kind = 'bucket', lifetime + (lifetime = 2 * span), 2 * span)
+        where name = one_name;
+    end if;
+    set place = place + 1;
+  end while;
+end
+;
+
+-- Decides the requests of a batch, in order. Each of `in_requests` is `{ times, limits, alone }`, where `alone` marks
+-- a request with one limit that no other has. Returns the time, and the answers as `holdfast_rate_decide` gives them.
+--
+-- One statement reads the state of all requests that are alone, unblocked and stored under the same options. The others
+-- go to `holdfast_rate_decide`.
+create procedure if not exists holdfast_rate_take(
+  in_requests longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_request_count int,
+  in_limit_count int
+) modifies sql data sql security invoker
+begin
+  declare t, refill, span, capacity, cost, used_now, earlier_now, room, lifetime bigint;
+  declare one_n, one_times, allowed int default 0;
+  declare swept_max int default 2 * in_limit_count;
+  declare is_plain boolean;
   declare one_name varchar(512) character set utf8mb4 collate utf8mb4_0900_bin;
   declare kind varchar(20) character set ascii;
-  declare asks, ask, states, answers longtext character set utf8mb4 collate utf8mb4_0900_bin default '';
+  declare answer, answers mediumtext character set ascii;
+  declare requests cursor for
+    select q.n, q.times, q.name, q.kind, q.refill, q.span, q.capacity, q.cost,
+      q.alone and saved.name is null and blocked.name is null
+        and (
+          r.name is null
+          -- Only a window has a lifetime of two spans.
+          or r.every_ms = q.span and (q.kind = 'bucket') = (r.ends_ms - r.at_ms <> 2 * r.every_ms)
+            and r.used <= if(q.kind = 'bucket', q.capacity * q.span, least(q.capacity, q.refill))
+            and r.earlier <= q.refill
+        ),
+      case
+        when r.name is null then 0
+        when q.kind = 'bucket' then greatest(0, r.used - greatest(0, cast(t - r.at_ms as decimal(40))) * q.refill)
+        when t div q.span = r.at_ms div q.span then r.used
+        else 0
+      end,
+      case if(q.kind = 'bucket', null, t div q.span - r.at_ms div q.span)
+        when 0 then r.earlier
+        when 1 then r.used
+        else 0
+      end
+    from json_table(
+      in_requests,
+      '$[*]' columns (
+        n for ordinality,
+        times int path '$.times',
+        alone int path '$.alone',
+        name varchar(512) character set utf8mb4 collate utf8mb4_0900_bin path '$.limits[0][0]',
+        kind varchar(20) character set ascii path '$.limits[0][1]',
+        refill bigint path '$.limits[0][2]',
+        span bigint path '$.limits[0][3]',
+        capacity bigint path '$.limits[0][4]',
+        cost bigint path '$.limits[0][5]',
+        block_name varchar(512) character set utf8mb4 collate utf8mb4_0900_bin path '$.limits[0][6]'
+      )
+    ) as q
+    left join holdfast_rate as r force index (primary) on r.name = q.name and r.ends_ms > t
+    left join holdfast_rate as saved force index (primary) on saved.name = concat('!', q.name) and saved.ends_ms > t
+    left join holdfast_rate as blocked force index (primary) on blocked.name = q.block_name and blocked.ends_ms > t
+    order by q.n;
   declare exit handler for sqlexception begin rollback; resignal; end;
 
   set transaction isolation level read committed;
@@ -29,95 +193,30 @@ begin
   insert into holdfast_rate (name)
     select k.wanted
     from json_table(
-      in_keys, '$[*]' columns (wanted varchar(512) character set utf8mb4 collate utf8mb4_0900_bin path '$')
+      in_requests,
+      '$[*].limits[*]' columns (wanted varchar(512) character set utf8mb4 collate utf8mb4_0900_bin path '$[0]')
     ) as k
     order by k.wanted
     on duplicate key update used = used;
   set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000; -- after the wait for the locks
-  while question < json_length(in_questions) do
-    set allowed = true, asks = json_extract(in_questions, concat('$[', question, ']')), states = '[]', place = 0;
-    while place < json_length(asks) do
-      set ask = json_extract(asks, concat('$[', place, ']'));
-      set one_name = json_value(ask, '$[0]'),
-        kind = json_value(ask, '$[1]'),
-        refill = json_value(ask, '$[2]'),
-        span = json_value(ask, '$[3]'),
-        capacity = json_value(ask, '$[4]'),
-        cost = json_value(ask, '$[5]');
-      set used_now = 0, earlier_now = 0, earlier_in_period = null, is_lossy = false;
-      begin
-        declare limits cursor for
-          select name = one_name, at_ms, used, earlier, every_ms, ends_ms - at_ms
-          from holdfast_rate force index (primary)
-          where name in (one_name, concat('!', one_name)) and ends_ms > t;
-        declare exit handler for not found begin end;
-        open limits;
-        loop
-          fetch limits into is_original, row_at_ms, row_used, row_earlier, row_every_ms, lifetime;
-          -- A stored bucket can have the lifetime of a window. Its own rule still recognizes it.
-          set per_call = if(
-            lifetime <> 2 * row_every_ms
-              or kind = 'bucket' and row_every_ms = span and lifetime = row_used div refill + 1,
-            row_every_ms, 1
-          );
 
-          set is_lossy = is_lossy
-            or is_original
-              and (
-                row_every_ms <> span
-                or per_call <> if(kind = 'bucket', span, 1)
-                or row_used > capacity * per_call
-                or row_earlier > refill
-              );
-
-          if kind = 'bucket' then
-            set used_now = greatest(
-              used_now,
-              least(cast(row_used as decimal(40)), capacity * per_call) * span div per_call
-                - greatest(0, t - row_at_ms) * refill
-            );
-          else
-            set passed = t div span - row_at_ms div span,
-              row_used = least(refill, (row_used + per_call - 1) div per_call);
-            set row_earlier = case passed when 0 then least(refill, row_earlier) when 1 then row_used else 0 end;
-            set used_now = greatest(used_now, if(passed = 0, row_used, 0)),
-              earlier_now = greatest(earlier_now, row_earlier);
-            if row_every_ms = span then
-              set earlier_in_period = greatest(coalesce(earlier_in_period, 0), row_earlier);
-            end if;
-          end if;
-        end loop;
+  open requests;
+  while one_n < in_request_count do
+    fetch requests
+      into one_n, one_times, one_name, kind, refill, span, capacity, cost, is_plain, used_now, earlier_now;
+    if is_plain then
+      set room = capacity * span - used_now * if(kind = 'bucket', 1, span)
+        - if(kind = 'sliding-window', earlier_now * (span - t % span), 0);
+      set allowed = case
+        when room < 0 then 0
+        when cost = 0 then one_times
+        else least(one_times, room div (cost * span))
       end;
-      set earlier_now = coalesce(earlier_in_period, earlier_now);
-      set allowed = allowed
-        and cost * span <= capacity * span - if(kind = 'bucket', used_now, cast(used_now as decimal(40)) * span)
-          - if(kind = 'sliding-window', earlier_now * (span - t % span), 0);
-      set states = json_array_append(states, '$', json_array(used_now, earlier_now, is_lossy + 0)), place = place + 1;
-    end while;
-
-    -- The second pass over the limits writes, now that the request is decided.
-    set answers = concat(answers, '[', if(allowed, 'true', 'false')), place = 0;
-    while place < json_length(asks) do
-      set ask = json_extract(states, concat('$[', place, ']'));
-      set used_now = json_value(ask, '$[0]'), earlier_now = json_value(ask, '$[1]'), is_lossy = json_value(ask, '$[2]');
-      set ask = json_extract(asks, concat('$[', place, ']'));
-      set one_name = json_value(ask, '$[0]'),
-        kind = json_value(ask, '$[1]'),
-        refill = json_value(ask, '$[2]'),
-        span = json_value(ask, '$[3]'),
-        capacity = json_value(ask, '$[4]'),
-        cost = json_value(ask, '$[5]');
-
-      if allowed and cost > 0 then
-        if is_lossy then
-          replace into holdfast_rate (name, at_ms, used, earlier, every_ms, ends_ms)
-            select concat('!', name), at_ms, used, earlier, every_ms, ends_ms
-            from holdfast_rate
-            where name = one_name;
-        end if;
-        set used_now = used_now + cost * if(kind = 'bucket', span, 1);
+      set answer = concat('[', allowed, ',[', used_now, ',', earlier_now, ',0]]');
+      if allowed * cost > 0 then
+        set used_now = used_now + allowed * cost * if(kind = 'bucket', span, 1);
         set lifetime = used_now div refill + 1;
-        update holdfast_rate
+        update holdfast_rate force index (primary)
           set at_ms = t,
             every_ms = span,
             used = used_now,
@@ -125,11 +224,12 @@ begin
             ends_ms = t + if(kind = 'bucket', lifetime + (lifetime = 2 * span), 2 * span)
           where name = one_name;
       end if;
-      set answers = concat(answers, ',[', used_now, ',', earlier_now, ']'), place = place + 1;
-    end while;
-
-    set answers = concat(answers, '],'), question = question + 1;
+    else
+      call holdfast_rate_decide(t, json_extract(in_requests, concat('$[', one_n - 1, '].limits')), one_times, answer);
+    end if;
+    set answers = concat_ws(',', answers, answer);
   end while;
+  close requests;
 
   begin
     -- Deletes some fully refilled limits: more than the call can have created, so the table cannot keep growing.
@@ -148,47 +248,6 @@ begin
 
   commit;
   select t as now_ms, answers;
-end
-;
-
--- Gives each blocked limit a cost above every capacity, so that its request consumes nothing, and then decides.
--- `in_blocks` has for each limit the name of its block and the path of its cost. A second result, if there are blocks,
--- maps those paths to the time left.
-create procedure if not exists holdfast_rate_take(
-  in_keys longtext character set utf8mb4 collate utf8mb4_0900_bin,
-  in_questions longtext character set utf8mb4 collate utf8mb4_0900_bin,
-  in_blocks longtext character set utf8mb4 collate utf8mb4_0900_bin
-) modifies sql data sql security invoker
-begin
-  declare t bigint default timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000;
-  declare left_ms bigint;
-  declare one_path, blocks text character set ascii default '';
-
-  begin
-    declare blocked cursor for
-      select b.cost_path, r.ends_ms - t
-      from json_table(
-        in_blocks,
-        '$[*]' columns (
-          wanted varchar(512) character set utf8mb4 collate utf8mb4_0900_bin path '$[0]',
-          cost_path varchar(20) path '$[1]'
-        )
-      ) as b
-      straight_join holdfast_rate r force index (primary) on r.name = b.wanted
-      where r.ends_ms > t;
-    declare exit handler for not found begin end;
-    open blocked;
-    loop
-      fetch blocked into one_path, left_ms;
-      set in_questions = json_set(in_questions, one_path, 1000001),
-        blocks = concat(blocks, ',"', one_path, '":', left_ms);
-    end loop;
-  end;
-
-  -- Without autocommit, the read has begun a transaction.
-  commit;
-  call holdfast_rate_decide(in_keys, in_questions);
-  if blocks <> '' then select concat('{', substring(blocks, 2), '}') as blocks; end if;
 end
 ;
 
@@ -294,7 +353,7 @@ begin
   end loop;
 
   begin
-    -- Deletes some fully refilled limits, as `holdfast_rate_decide` does.
+    -- Deletes some fully refilled limits, as `holdfast_rate_take` does.
     declare ended cursor for
       select name
       from holdfast_rate force index (holdfast_rate_ends)

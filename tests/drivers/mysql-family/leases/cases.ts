@@ -1,4 +1,4 @@
-/** What the conformance cases leave open on MySQL and MariaDB: batches, polls and sweeps. */
+/** What the conformance cases leave open on MySQL and MariaDB: batches, polls and sweeps. Rate limits share the server. */
 
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,6 +11,7 @@ import {
   mysqlServer,
 } from '../../../../src/api/testing/engines.ts'
 import { procedureName } from '../../../../src/drivers/mysql-family/schema.ts'
+import { nowUs } from '../../../../src/drivers/mysql-family/sql.ts'
 import { holdfast } from '../../../../src/node/holdfast.ts'
 import { driverOn } from '../conformance.ts'
 
@@ -111,14 +112,104 @@ export function leaseCases(engine: 'mariadb' | 'mysql'): void {
       expect((await sql('show engine innodb status'))[0].Status).not.toContain('DEADLOCK')
     })
 
+    test('LK-1: a batch grants only free names, and releases only its own leases', async () => {
+      const [{ store, take }, other] = [await open(), await open()]
+      const setOf = (name: string) => `set-${name}`
+      const [own, stale, expired, awaited] = await Promise.all(
+        ['own', 'stale', 'expired', 'awaited', 'held', 'lapsed'].map((name) => take(setOf(name))),
+      )
+      await other.take(awaited.name, { line })
+      const reserved = await take('set-reserved')
+      await other.take(reserved.name, { line: { ...line, fair: true } })
+      await store.release(reserved)
+      await sql('update holdfast_lease_waiter set ends = ends + 60000000')
+      await sql(
+        "update holdfast_lease_holder set ends = 1 where name in ('1:n:set-expired', '1:n:set-lapsed')",
+      )
+      const ahead = 2n ** 62n
+      await sql(`insert into holdfast_lease values ('1:n:set-ahead', ${ahead})`)
+
+      const leases = [own, { ...stale, token: stale.token - 1n }, expired, awaited]
+      const [released, taken] = await Promise.all([
+        Promise.all(leases.map((lease) => store.release(lease))),
+        Promise.all(
+          ['new', 'lapsed', 'ahead', 'held', 'reserved'].map((name) => take(setOf(name))),
+        ),
+      ])
+      expect(released.map(({ held }) => held)).toEqual([true, false, false, true])
+      expect(taken.map(Boolean)).toEqual([true, true, true, false, false])
+      expect(taken[2].token).toBe(ahead + 1n)
+      expect(await store.read('set-new')).toMatchObject([{ token: taken[0].token }])
+      expect(
+        await sql("select 1 from holdfast_lease where name = '1:n:set-new' and token = ?", [
+          taken[0].token,
+        ]),
+      ).toHaveLength(1)
+      expect(await store.read(own.name)).toEqual([])
+      expect(await store.read(stale.name)).toHaveLength(1)
+      const [turn] = await sql(
+        `select ends - ${nowUs} as us from holdfast_lease_waiter where name = '1:n:set-awaited'`,
+      )
+      expect(turn.us).toBeLessThanOrEqual(1_000_000)
+    })
+
+    test('a batch of rate limits decides as its requests would one by one', async () => {
+      const { node } = await open()
+      const rates = await node.port('rates')
+      const everyMs = 2_592_000_000
+      async function decide(prefix: string, isBatch: boolean) {
+        const limit = (key: string, algorithm: string, count: number, cost = 1) => {
+          return { key: prefix + key, algorithm, count, everyMs, burst: count, cost }
+        }
+        const hot = [limit('hot', 'bucket', 7, 2)]
+        const window = [limit('window', 'fixed-window', 3)]
+        const pair = [limit('wide', 'sliding-window', 9), limit('narrow', 'bucket', 2)]
+        const changed = [limit('changed', 'fixed-window', 4)]
+        const blocked = [limit('blocked', 'bucket', 9)]
+        await rates.take([limit('changed', 'bucket', 9, 2)])
+        await rates.take(window)
+        await rates.change({ kind: 'block', key: `${prefix}blocked`, forMs: 60_000 })
+        const round = [hot, window, pair, changed, blocked]
+        const between = [[limit('hot', 'bucket', 7)], [pair[0]], [limit('peek', 'bucket', 1, 0)]]
+        const results = []
+        for (const limits of [...round, ...round, ...between, ...round, ...round])
+          results.push(isBatch ? rates.take(limits) : await rates.take(limits))
+        await Promise.all(results)
+        for (const limits of round) results.push(await rates.take(limits))
+        return (await Promise.all(results)).map(({ allowed, limits }) => [
+          allowed,
+          ...limits.map(({ remaining }) => remaining),
+        ])
+      }
+      expect(await decide('batch-', true)).toEqual(await decide('single-', false))
+    })
+
+    test('a batch needs no write for each free name, or for each take of a hot key', async () => {
+      const { node, store, take } = await open()
+      const rates = await node.port('rates')
+      async function countWrites(): Promise<number> {
+        const rows = await sql(
+          "show global status where variable_name rlike '^Com_(insert|update|delete)'",
+        )
+        return rows.reduce((sum, row) => sum + Number(row.Value), 0)
+      }
+      const before = await countWrites()
+      const leases = await Promise.all(namesOf('counted').map((name) => take(name)))
+      await Promise.all(leases.map((lease) => store.release(lease)))
+      const limit = { key: 'counted', algorithm: 'bucket', count: 99, burst: 99, everyMs: 60_000 }
+      await Promise.all(leases.map(() => rates.take([{ ...limit, cost: 1 }])))
+      expect((await countWrites()) - before).toBeLessThan(25)
+    })
+
     test('a row that another transaction holds delays only its own name', async () => {
       const { store, take } = await open()
       await store.release(await take('stuck'))
       const blocker = await admin.getConnection()
       await blocker.query('begin')
       await blocker.query("select * from holdfast_lease where name = '1:n:stuck' for update")
-      const [first, stuck, last] = ['first', 'stuck', 'last'].map((name) => take(name))
-      expect(await Promise.all([first, last])).toMatchObject([{ name: 'first' }, { name: 'last' }])
+      const free = ['first', 'second', 'third', 'last']
+      const [stuck, ...others] = ['stuck', ...free].map((name) => take(name))
+      expect(await Promise.all(others)).toMatchObject(free.map((name) => ({ name })))
       await blocker.query('rollback')
       blocker.release()
       expect(await stuck).toMatchObject({ name: 'stuck' })
