@@ -60,40 +60,81 @@ begin
 end
 ;
 
--- Publishes messages without keys or deduplication, in one insert.
+-- Inserts messages without keys, in the caller's transaction.
 --
 -- The fields have one-letter names, because they are sent with every message: `n` is the index in the batch, `i` the
 -- id, `b` the body, `k` the key, `h` the headers, `t` the time of publishing, `d` the delay, `u` whether it is urgent,
 -- `o` the kind of deduplication, and `g` the digest.
-create procedure if not exists holdfast_queue_publish(
+create procedure if not exists holdfast_queue_insert(
   in_queue int,
-  in_messages longtext character set utf8mb4 collate utf8mb4_0900_bin
+  in_messages longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_now bigint
 ) modifies sql data sql security invoker
 begin
-  declare t bigint default timestampdiff(microsecond, '1970-01-01', utc_timestamp(6));
-  declare exit handler for sqlexception begin rollback; resignal; end;
-
-  set transaction isolation level read committed;
-  start transaction;
-
   insert into holdfast_queue_message (queue, state, class, since, id, headers, body, published_ms)
-    select in_queue, if(m.d > 0, 'l', 'r'), 1 - m.u, t + m.d * 1000, m.i, m.h, m.b, m.t
+    select in_queue, if(m.d > 0, 'l', 'r'), 1 - m.u, in_now + m.d * 1000, m.i, m.h, m.b, m.t
     from json_table(
       in_messages,
       '$[*]' columns (
         n int path '$.n',
         i varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.i',
         b longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.b',
-        k varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.k',
         h longtext character set utf8mb4 collate utf8mb4_0900_bin path '$.h',
         t bigint path '$.t',
         d bigint path '$.d',
-        u int path '$.u',
-        o varchar(20) character set ascii path '$.o'
+        u int path '$.u'
       )
     ) as m
     order by m.n;
+end
+;
+
+-- Publishes messages without keys or deduplication.
+create procedure if not exists holdfast_queue_publish(
+  in_queue int,
+  in_messages longtext character set utf8mb4 collate utf8mb4_0900_bin
+) modifies sql data sql security invoker
+begin
+  declare exit handler for sqlexception begin rollback; resignal; end;
+
+  set transaction isolation level read committed;
+  start transaction;
+  call holdfast_queue_insert(in_queue, in_messages, timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)));
   commit;
+end
+;
+
+-- Publishes by sets a batch whose messages all have a new id to remember, and no key. Otherwise it changes nothing.
+-- The caller has locked the queue.
+create procedure if not exists holdfast_queue_publish_new(
+  in_queue int,
+  in_messages longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_now bigint,
+  in_retain_us bigint,
+  out out_is_stored boolean
+) modifies sql data sql security invoker
+begin
+  declare others int;
+  -- An id is known, or repeats in the batch. Only the failed statement is rolled back, and it is the first to write.
+  declare exit handler for 1062 begin end;
+
+  set out_is_stored = false;
+  select count(*) into others
+    from json_table(
+      in_messages,
+      '$[*]' columns (has_key int exists path '$.k', o varchar(20) character set ascii path '$.o')
+    ) as m
+    where m.has_key or not (m.o <=> 'remembered');
+  if others = 0 then
+    insert into holdfast_queue_seen (queue, id, ends, digest)
+      select in_queue, m.i, in_now + in_retain_us, m.g
+      from json_table(
+        in_messages,
+        '$[*]' columns (i varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$.i', g bigint path '$.g')
+      ) as m;
+    call holdfast_queue_insert(in_queue, in_messages, in_now);
+    set out_is_stored = true;
+  end if;
 end
 ;
 
@@ -105,7 +146,8 @@ create procedure if not exists holdfast_queue_publish_checked(
 ) modifies sql data sql security invoker
 begin
   declare t, retain_us, new_position bigint;
-  declare is_new boolean;
+  declare message_count int default json_length(in_messages);
+  declare is_new, is_stored boolean default false;
   declare new_state char(1) character set ascii;
   declare why longtext character set utf8mb4 collate utf8mb4_0900_bin;
   declare `stored` text character set ascii default '';
@@ -116,7 +158,12 @@ begin
   select retain_ms * 1000 into retain_us from holdfast_queue where id = in_queue for update;
   set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)); -- after the wait for the lock
   delete from holdfast_queue_seen where queue = in_queue and ends <= t order by ends limit 100;
-  begin
+  -- Sets parse the JSON once for each statement, which pays only for several small messages.
+  if message_count > 2 and length(in_messages) < message_count * 16000 then
+    call holdfast_queue_publish_new(in_queue, in_messages, t, retain_us, is_stored);
+  end if;
+
+  one_by_one: begin
     declare one_n int;
     declare one_i varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
     declare one_b longtext character set utf8mb4 collate utf8mb4_0900_bin;
@@ -146,6 +193,11 @@ begin
         )
       ) as m
       order by m.n;
+    if is_stored then
+      set `stored` = json_extract(in_messages, '$[*].n');
+      leave one_by_one;
+    end if;
+
     open one_cursor;
     one_loop: loop
       begin
@@ -499,6 +551,8 @@ begin
   declare page_size, unread int;
   declare t, me bigint;
   declare locked, had, taken int default 0;
+  declare is_due boolean;
+  declare claimed text character set ascii;
   declare exit handler for sqlexception begin rollback; resignal; end;
 
   set transaction isolation level read committed;
@@ -509,21 +563,12 @@ begin
   select id, alive_until into me, its_expiry from holdfast_queue_consumer where id = in_me for update;
   set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)); -- after the wait for the locks
   if me is not null then
-    begin
-      declare one_i bigint;
-      declare one_is_over boolean default false;
-      declare one_cursor cursor for select i from json_table(in_done, '$[*]' columns (i bigint path '$')) as d;
-      open one_cursor;
-      one_loop: loop
-        begin
-          declare continue handler for not found set one_is_over = true;
-          fetch one_cursor into one_i;
-        end;
-        if one_is_over then leave one_loop; end if;
-        delete from holdfast_queue_message where row_id = one_i and consumer = me and state = 'f';
-      end loop;
-      close one_cursor;
-    end;
+    if in_done <> '[]' then
+      delete m
+        from json_table(in_done, '$[*]' columns (i bigint path '$')) as d
+        straight_join holdfast_queue_message as m force index (primary) on m.row_id = d.i
+        where m.consumer = me and m.state = 'f';
+    end if;
 
     if in_settlements is not null then call holdfast_queue_settle(in_queue, me, in_settlements); end if;
 
@@ -536,7 +581,18 @@ begin
   end if;
 
   if me is not null then
-    call holdfast_queue_tick(in_queue, me, in_bytes);
+    select (
+        select 1
+        from holdfast_queue_consumer force index (holdfast_queue_consumer_queue)
+        where queue = in_queue and alive_until < t and id <> me limit 1
+      )
+      or (
+        select 1
+        from holdfast_queue_message force index (holdfast_queue_due)
+        where queue = in_queue and state = 'l' and since <= t limit 1
+      )
+      into is_due;
+    if is_due then call holdfast_queue_tick(in_queue, me, in_bytes); end if;
     if in_known is not null then
       -- The reply to an earlier call may have been lost with the messages that it claimed.
       select count(*) into had from holdfast_queue_message where consumer = me and state = 'f';
@@ -567,7 +623,7 @@ begin
 
     set unread = 0;
     while unread = 0 and room > 0 and taken < in_take do
-      set page_size = least(in_take - taken, 100), unread = page_size;
+      set page_size = least(in_take - taken, 100), unread = page_size, claimed = null;
       begin
         declare one_row_id bigint;
         declare one_bytes bigint;
@@ -585,14 +641,18 @@ begin
           end;
           if one_is_over then leave one_loop; end if;
           if room > 0 then
-            update holdfast_queue_message
-              set state = 'f', consumer = me, attempts = attempts + 1, since = t
-              where row_id = one_row_id;
+            set claimed = concat_ws(',', claimed, one_row_id);
             set unread = unread - 1, taken = taken + 1, room = room - 2 * one_bytes;
           end if;
         end loop;
         close one_cursor;
       end;
+      if claimed is not null then
+        set claimed = concat('[', claimed, ']');
+        update json_table(claimed, '$[*]' columns (i bigint path '$')) as c
+          straight_join holdfast_queue_message as m force index (primary) on m.row_id = c.i
+          set m.state = 'f', m.consumer = me, m.attempts = m.attempts + 1, m.since = t;
+      end if;
     end while;
 
     -- An idle consumer sends heartbeats less often.
@@ -605,10 +665,12 @@ begin
   select me is not null as alive,
     (taken >= in_take or room <= 0)
       and exists (select 1 from holdfast_queue_message where queue = in_queue and state = 'r') as more;
-  select cast(row_id as char) as row_id, id, lane, headers, body, published_ms, attempts
-    from holdfast_queue_message
-    where taken > 0 and consumer = me and state = 'f' and since = t
-    order by class, row_id;
+  if taken > 0 then
+    select cast(row_id as char) as row_id, id, lane, headers, body, published_ms, attempts
+      from holdfast_queue_message force index (holdfast_queue_in_flight)
+      where consumer = me and state = 'f' and since = t
+      order by class, row_id;
+  end if;
 end
 ;
 
