@@ -146,7 +146,7 @@ export interface OutboxOptions {
   readonly database?: SqlDatabase
   /**
    * The relay's pause after a batch that was not full. A longer pause gives larger batches and more latency. 0 to 5_000.
-   * @defaultValue 0
+   * @defaultValue 10 on MySQL and MariaDB, otherwise 0
    */
   readonly everyMs?: number
   /**
@@ -183,9 +183,9 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
   requireText('name of the outbox', name, 100)
   requireOptions(`options of the outbox "${name}"`, options)
   checkOptionNames(node, `outbox "${name}"`, options, outboxNames)
-  const { to, from, database, everyMs = 0, followers = 'park' } = options
+  const { to, from, database, everyMs, followers = 'park' } = options
   requireOneOf(`followers of the outbox "${name}"`, followers, ['continue', 'park'])
-  requireInteger(`everyMs of the outbox "${name}"`, everyMs, 0, 5_000)
+  if (everyMs !== undefined) requireInteger(`everyMs of the outbox "${name}"`, everyMs, 0, 5_000)
   if (database !== undefined) requireFunction(`database.run of the outbox "${name}"`, database?.run)
   if (from !== undefined && typeof from?.follow !== 'function') {
     throw new InvalidArgumentError(
@@ -208,7 +208,7 @@ type AnyDestination = Destination<never, never> | RemoteBranch<never>
 export function createOutbox(
   node: HoldfastNode,
   name: string,
-  { to: service, from: stream, database: batches, everyMs = 0, followers }: OutboxOptions,
+  { to: service, from: stream, database: batches, everyMs, followers }: OutboxOptions,
   remote?: RemoteRoute,
 ): Outbox & Part {
   const { runtime, encryption } = node

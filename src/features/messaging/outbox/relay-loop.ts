@@ -21,6 +21,8 @@ import { startStreamedRelay } from './streamed-relay.ts'
 
 /** The idle poll interval. Notifications can be lost, and some databases have none. */
 const idleMs = 5_000
+/** On MySQL a batch of one row costs several times the transaction that wrote it, so a steady sender's rows are gathered. */
+const mysqlEveryMs = 10
 /** A relay that cannot send to some destination gives way after this long, because another process may define it. */
 const handoverBackoff = { baseMs: 4_000, capMs: 30_000 }
 /** How long a relay that gives way waits for its batches. A silent destination must not keep the others waiting. */
@@ -47,7 +49,7 @@ export interface RelayLoopOptions {
   readonly database: DatabaseStore
   readonly stream: CommitStream | undefined
   readonly remote: RemoteRoute | undefined
-  readonly everyMs: number
+  readonly everyMs: number | undefined
   readonly holdsKeys: boolean
   readonly hasIndex: boolean
   /** Whether the store of leases grants a released lease to a process that has been waiting. */
@@ -58,7 +60,8 @@ export interface RelayLoopOptions {
 
 /** Runs until `signal` aborts. Never rejects. */
 export async function relayLoop(options: RelayLoopOptions): Promise<void> {
-  const { node, name, path, database, stream, remote, everyMs, leases, signal } = options
+  const { node, name, path, database, stream, remote, leases, signal } = options
+  const everyMs = options.everyMs ?? (database.dialect === 'mysql' ? mysqlEveryMs : 0)
   const { clock, timers } = node.runtime
   const wakes = notifier(timers)
   const task = `the relay of outbox "${name}"`
