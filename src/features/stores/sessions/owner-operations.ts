@@ -2,9 +2,11 @@
  * The operations on all sessions of one owner.
  */
 
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   FormatTooNewError,
+  OutcomeUnknownError,
   SchemaMismatchError,
 } from '../../../core/errors/errors.ts'
 import { requireText } from '../../../core/options/arguments.ts'
@@ -70,6 +72,15 @@ export function createOwnerOperations<Data>(
         }),
       )
     },
-    deleteAll: (input) => calls.run(() => records.raiseEpoch(requireOwner('deleteAll', input))),
+    deleteAll: (input) =>
+      calls.run(async () => {
+        const owner = requireOwner('deleteAll', input)
+        // One write ends them all, also those that the index lacks.
+        await records.raiseEpoch(owner)
+        await records.deleteLoggedOut(owner).catch((cause: unknown) => {
+          const message = `the sessions of "${name}" have ended, but their data may still be stored; call deleteAll again: ${errorMessage(cause)}`
+          throw new OutcomeUnknownError(message, { cause })
+        })
+      }),
   }
 }

@@ -53,6 +53,8 @@ export interface SessionRecords {
   delete(key: string, expected: bigint): Promise<boolean>
   ownership(owner: string | undefined): Promise<Ownership>
   raiseEpoch(owner: string): Promise<void>
+  /** Deletes the records of the owner's sessions that are logged out. A custom storage cannot list them, so there they expire. */
+  deleteLoggedOut(owner: string): Promise<void>
   /**
    * Whether an owner that was not recorded at the login has been logged out everywhere. Nothing tells whether that was
    * before the login, so every logout counts.
@@ -92,6 +94,12 @@ export function createSessionRecords(
     return (await ownership(owner)).epoch !== epoch
   }
 
+  async function isAnyLoggedOut(record: SessionRecord): Promise<boolean> {
+    if (await isLoggedOut(record)) return true
+    for (const owner of record.aliases ?? []) if (await isLoggedOut({ owner })) return true
+    return false
+  }
+
   function ttlMs({ loginMs, usedMs }: SessionRecord): number {
     return Math.max(1, Math.ceil(Math.min(unusedMsMax, loginMs + ageMaxMs - usedMs)))
   }
@@ -111,9 +119,7 @@ export function createSessionRecords(
     const record = decodeRecord(`a session of "${name}"`, stored.value)
     const nowMs = node.runtime.clock.wallMs()
     if (nowMs >= record.loginMs + ageMaxMs || isIdle(record, nowMs)) return 'expired'
-    if (await isLoggedOut(record)) return 'logged-out'
-    for (const owner of record.aliases ?? []) if (await isLoggedOut({ owner })) return 'logged-out'
-    return { key, record, version }
+    return (await isAnyLoggedOut(record)) ? 'logged-out' : { key, record, version }
   }
 
   async function ownedBy(owner: string, identifier?: string): Promise<readonly LiveSession[]> {
@@ -131,8 +137,25 @@ export function createSessionRecords(
       .filter(({ record }) => ownersOf(record).includes(owner))
   }
 
+  async function deleteIfLoggedOut(key: string): Promise<void> {
+    const records = await storage()
+    for (
+      let stored = await records.get(space, key);
+      stored;
+      stored = await records.get(space, key)
+    ) {
+      if (!(await isAnyLoggedOut(decodeRecord(`a session of "${name}"`, stored.value)))) return
+      if (await records.put({ space, key, expected: stored.version, expiresInMs: 0 })) return
+    }
+  }
+
   return {
     ownedBy,
+    async deleteLoggedOut(owner) {
+      const keys = (await index?.keysOf(owner)) ?? []
+      for (let start = 0; start < keys.length; start += readsAtOnce)
+        await Promise.all(keys.slice(start, start + readsAtOnce).map(deleteIfLoggedOut))
+    },
     ownership,
     ttlMs,
     isAliasLoggedOut: async (lookup, owner) => owner !== lookup.owner && isLoggedOut({ owner }),

@@ -90,6 +90,6 @@ export interface Sessions<Data, Input = Data> {
    * @returns `false` if this owner has no such session.
    */
   end(owner: string | number | bigint, identifier: string): Promise<boolean>
-  /** Ends all sessions of an owner with one write. Safe to repeat. */
+  /** Ends all sessions of an owner at once, and then deletes their data. Safe to repeat. */
   deleteAll(owner: string | number | bigint): Promise<void>
 }

@@ -32,6 +32,21 @@ it(
 )
 
 it(
+  'deleteAll deletes the data of the sessions, but not that of one with another owner now',
+  withNode(async ({ node }) => {
+    const logins = sessions(node, 'logins', options)
+    for (let count = 0; count < 60; count += 1)
+      await logins.create({ user: 'ann', device: 'phone' })
+    const shared = await logins.create({ user: 'ann', device: 'desk' })
+    await logins.renew(shared.id, (data) => ({ ...data, user: 'bob' }))
+    await logins.deleteAll('ann')
+    const stored = await (await node.port('sessions')).list('session:logins', { limit: 100 })
+    expect(stored).toHaveLength(1)
+    expect(await devices(logins, 'bob')).toEqual(['desk'])
+  }),
+)
+
+it(
   'lists a session for as long as it is used',
   withNode(async ({ node }) => {
     const logins = sessions(node, 'logins', options)

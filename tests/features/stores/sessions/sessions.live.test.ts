@@ -117,7 +117,8 @@ function cases(): void {
       const bob = await idOf(one.renew(second.id, () => ({ user: 'bob', cart: [] })))
       await other.deleteAll('ann')
       const later = await one.create(ann)
-      for (const { id } of [first, second]) expect(await refusal(one.get(id))).toBe('logged-out')
+      for (const { id } of [first, second])
+        expect(await refusal(one.get(id))).toMatch(/^(logged-out|unknown)$/)
       expect([(await one.get(bob))?.owner, await one.get(later.id)]).toEqual(['bob', later])
     })
   })
@@ -228,7 +229,9 @@ for (const engine of ['redis', 'postgres'] as const) {
       }
       const confirmed = outcomes.flatMap((outcome, item) => (outcome === 'confirmed' ? item : []))
       await expect.poll(read, patiently).toEqual(confirmed)
-      await expect.poll(() => refusal(other.get(ended.id)), patiently).toBe('logged-out')
+      await expect
+        .poll(() => refusal(other.get(ended.id)), patiently)
+        .toMatch(/^(logged-out|unknown)$/)
     })
   })
 }
