@@ -80,7 +80,14 @@ export const isPure = (path) =>
 /** What Node computes without time, randomness or I/O. Every area may import these names. */
 export const pureNodeImports = {
   'node:crypto': ['createHash', 'createHmac', 'hash', 'hkdfSync', 'timingSafeEqual'],
-  'node:zlib': ['crc32', 'deflateSync', 'gunzipSync', 'gzipSync', 'inflateSync'],
+  'node:zlib': [
+    'brotliDecompressSync',
+    'crc32',
+    'deflateSync',
+    'gunzipSync',
+    'gzipSync',
+    'inflateSync',
+  ],
 }
 
 /** Packages that a folder depends on. */

@@ -50,3 +50,5 @@ export type {
   Tls,
 } from './node/index.ts'
 export { holdfast, reencrypt } from './node/index.ts'
+export { erase } from './tools/erase/erase.ts'
+export type { EraseOptions, ErasureFinding, ErasureReport } from './tools/erase/types.ts'

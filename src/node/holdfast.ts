@@ -139,6 +139,7 @@ function createNode(options: HoldfastOptions, { isCommand = false } = {}): Proce
     hasEngine: ports.hasEngine,
     sharesDriver: ports.sharesDriver,
     engineOf: ports.engineOf,
+    driverOf: ports.driverOf,
     sharedPort: ports.sharedPort,
     registryOf: ports.registryOf,
     nameClaims: ports.claims,

@@ -40,6 +40,8 @@ export interface PortOpener {
   sharesDriver(one: NodePort, other: NodePort): boolean
   /** The name of the driver, if `hasEngine`. */
   engineOf(name: NodePort): string | undefined
+  /** `undefined` if the node would refuse to open the port. */
+  driverOf(name: NodePort): Promise<Driver<never> | undefined>
   sharedPort<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
   registryOf(namespace: string): Promise<Stores['registry']>
   readonly claims: NameClaims
@@ -200,6 +202,12 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
         requireOpen(name)
       }
       return openStore(name, await resolveDriver(name))
+    },
+    async driverOf(name) {
+      requireOpen(name)
+      if (configuredDriver(name) === undefined)
+        return signOfOtherMachines(options, driverPort(name)) ? undefined : getDefaultDriver()
+      return opener.hasEngine(name) ? configuredDriver(name) : undefined
     },
     async sharedPort(name) {
       requireOpen(name)

@@ -252,6 +252,7 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
     'node.hasEngine': row(node.hasEngine, () => [any('queues')]),
     'node.sharesDriver': row(node.sharesDriver, () => [any('jobs'), any('database')]),
     'node.engineOf': row(node.engineOf, () => [any('jobs')]),
+    'node.driverOf': row(node.driverOf, () => [any('jobs')]),
     'node.hadPart': row(node.hadPart, () => [any('queue'), any('orders')]),
     'node.findPart': row(node.findPart, () => [any('queue'), any('orders')]),
     'node.ask': row(node.ask, () => [

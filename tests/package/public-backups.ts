@@ -5,7 +5,7 @@ import { afterRestore, backup } from '../../src/api/data.ts'
 import { files } from '../../src/api/drivers/files.ts'
 import { sqlite } from '../../src/api/drivers/sqlite.ts'
 import type { HoldfastNode } from '../../src/core/ports/node.ts'
-import { reencrypt } from '../../src/index.ts'
+import { erase, reencrypt } from '../../src/index.ts'
 import { notYet, only, optional, options, signal, text } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 
@@ -19,6 +19,11 @@ export function ofBackups(started: HoldfastNode): Pick<Made, 'calls' | 'objects'
     reencrypt: row(reencrypt, () => [
       notYet(only(node)),
       notYet(options({ signal: moment.signal })),
+    ]),
+    erase: row(erase, () => [
+      // Without engines, so that nothing of the other rows is read.
+      only({ ...node, driverOf: async () => undefined }),
+      options({ text: text(), confirm: optional(only(false)), signal }),
     ]),
     afterRestore: row(afterRestore, () => [
       // Without engines, so that the positions which other rows name stay.

@@ -80,7 +80,15 @@ export interface Driver<Offered extends Port> {
     readonly wanted?: string | undefined
   }): Promise<readonly string[]>
   /** Opens the namespace as the source or the target of `holdfast move`. It works without `open`, and changes nothing. */
-  transfer?(context: DriverContext): Promise<Transfer>
+  transfer?(context: TransferContext): Promise<Transfer>
+}
+
+export interface TransferContext extends DriverContext {
+  /**
+   * For `holdfast erase`, which runs beside the application. The collection of records then also has those that have expired
+   * and are still stored, and tombstones with an empty value.
+   */
+  readonly isErasure?: boolean
 }
 
 /** The stores of an open driver, which are closed together. */

@@ -113,6 +113,8 @@ export interface HoldfastNode extends Running {
   port<Name extends NodePort>(name: Name, space?: string): Promise<NodeStores[Name]>
   /** Whether an engine that offers this port is configured. It opens nothing. */
   hasEngine(name: NodePort): boolean
+  /** The driver that serves a port, for tools that read its whole store. It opens nothing. */
+  driverOf?(name: NodePort): Promise<Driver<never> | undefined>
   /** Whether the same driver is configured for both ports. It opens nothing. */
   sharesDriver?(one: NodePort, other: NodePort): boolean
   /** The name of the port's driver, such as `postgres`, if `hasEngine`. It opens nothing. */

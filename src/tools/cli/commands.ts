@@ -13,6 +13,7 @@ import { consoleCommand } from './console/command-line.ts'
 import { demo } from './demo/command-line.ts'
 import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
+import { erase } from './erase/command-line.ts'
 import { example } from './example/command-line.ts'
 import { lab } from './lab/command-line.ts'
 import { lockCommands } from './locks/command-line.ts'
@@ -52,7 +53,7 @@ export const sections: readonly CommandSection[] = [
       logs,
     ],
   },
-  { title: 'Manage stores', commands: [doctor, migrate, tables, move, reencrypt] },
+  { title: 'Manage stores', commands: [doctor, migrate, tables, move, reencrypt, erase] },
   { title: 'Run services', commands: [up, ...clusterCommands, agent, dns, policy] },
   { title: 'Test', commands: [simulate, check] },
 ]

@@ -27,7 +27,19 @@ export type EngineModule = Pick<HoldfastOptions, 'otherwise' | NodePort> & {
 }
 
 /** The ports for which the module may export a driver of their own. */
-const ports = ['records', 'queues', 'logs', 'jobs', 'database', 'search', ...recordPorts] as const
+export const modulePorts: readonly NodePort[] = [
+  'records',
+  'queues',
+  'logs',
+  'jobs',
+  'database',
+  'search',
+  'cache',
+  'rates',
+  'leases',
+  'registry',
+  ...recordPorts,
+]
 
 export const importEngineModule = (path: string): Promise<EngineModule> =>
   import(pathToFileURL(resolve(path)).href)
@@ -42,7 +54,9 @@ export async function loadEngines({
   }
   const exported = await importEngineModule(engine)
   const { otherwise } = exported
-  const byPort = ports.flatMap((port) => (exported[port]?.offers ? [[port, exported[port]]] : []))
+  const byPort = modulePorts.flatMap((port) =>
+    exported[port]?.offers ? [[port, exported[port]]] : [],
+  )
   if (typeof otherwise?.open === 'function') return { otherwise, ...Object.fromEntries(byPort) }
   throw new InvalidArgumentError(
     `"otherwise" of ${shownValue(engine)} is ${shownValue(otherwise)}; expected a driver`,

@@ -19,7 +19,10 @@ export async function listIndexes({ database }: Store, namespace: string): Promi
   return distinct(indexes.filter((one) => one.namespace === namespace).map(({ name }) => name))
 }
 
-async function listFeeds({ database }: Store, namespace: string): Promise<readonly Feed[]> {
+export async function listFeeds(
+  { database }: Pick<Store, 'database'>,
+  namespace: string,
+): Promise<readonly Feed[]> {
   if (database === undefined || !(await hasTable(database, 'holdfast_change_feed'))) return []
   const text = 'SELECT definition FROM holdfast_change_feed'
   const { rows } = await database.run({ text, values: [] })

@@ -5,7 +5,7 @@
 import { errorMessage } from '../../core/errors/describe-error.ts'
 import { CapabilityMissingError, HoldfastError, isHoldfastError } from '../../core/errors/errors.ts'
 import { silentObserver } from '../../core/observability/observer.ts'
-import type { Driver } from '../../core/ports/driver.ts'
+import type { Driver, TransferContext } from '../../core/ports/driver.ts'
 import { joinedNamesSpace } from '../../core/ports/queue-store.ts'
 import { isPlacementSpace, isRecordPort } from '../../core/ports/record-ports.ts'
 import type { Collection, TransferItem } from '../../core/ports/transfer/collection.ts'
@@ -15,7 +15,6 @@ import {
   type MoveMark,
 } from '../../core/ports/transfer/move-mark.ts'
 import type { CollectionKind, Transfer } from '../../core/ports/transfer/transfer.ts'
-import type { Runtime } from '../../core/runtime/runtime.ts'
 
 export interface StoreAddress {
   readonly driver: Driver<never>
@@ -82,7 +81,11 @@ export const kindsOf = (ports: readonly MovablePort[]): readonly CollectionKind[
 export async function openStore(
   role: string,
   address: StoreAddress,
-  { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
+  {
+    runtime,
+    namespace,
+    isErasure = false,
+  }: Pick<TransferContext, 'runtime' | 'namespace' | 'isErasure'>,
 ): Promise<Store> {
   const { driver, place } = address
   const title = `${role} (${place})`
@@ -92,7 +95,12 @@ export async function openStore(
     )
   }
   try {
-    const transfer = await driver.transfer({ runtime, namespace, observer: silentObserver })
+    const transfer = await driver.transfer({
+      runtime,
+      namespace,
+      observer: silentObserver,
+      isErasure,
+    })
     return { ...transfer, ...address, title }
   } catch (cause) {
     // Opening only reads, so nothing has happened, whatever became of its statements.

@@ -1,10 +1,11 @@
 /**
- * A namespace on one engine, opened for `holdfast move` as its source or its target. Only `prepare`, `swapMark`, `clear` and the
+ * A namespace on one engine, opened for `holdfast move` or `holdfast erase`. Only `prepare`, `swapMark`, `clear`, `erasure` and the
  * writes of collections change the store. The other calls also work on a store without tables.
  */
 import type { DatabaseStore } from '../database-store.ts'
 import type { SearchStore } from '../search/search-store.ts'
 import type { Collection, TransferItem, TransferPage } from './collection.ts'
+import type { ErasureAccess } from './erasure.ts'
 
 /** Named after their ports. */
 export type CollectionKind = 'jobs' | 'queues' | 'logs' | 'records'
@@ -19,6 +20,7 @@ export interface Transfer {
   /** Its indexes are in `database`. It needs `prepare`. */
   readonly search?: SearchStore
   readonly rates?: RateTransfer
+  readonly erasure: ErasureAccess
   /** Equal for two addresses of one store. */
   readonly identity: string
   /** The largest text that it can store, where that is less than another engine may hold. */

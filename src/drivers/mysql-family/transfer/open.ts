@@ -2,7 +2,7 @@
  * Opens a MariaDB or MySQL database for `holdfast move`.
  */
 
-import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { TransferContext } from '../../../core/ports/driver.ts'
 import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { locationSql } from '../../../core/runtime/text/database-location.ts'
@@ -15,6 +15,7 @@ import {
   clearSqlSpace,
   type Deletions,
 } from '../../shared/transfer/sql-clear.ts'
+import { sqlErasure } from '../../shared/transfer/sql-erasure.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlRates } from '../../shared/transfer/sql-rates.ts'
@@ -118,7 +119,7 @@ const statementBytes = 16_384
 
 export async function mysqlTransfer(
   { pool, release }: { readonly pool: Mysql2Pool; release(): Promise<void> },
-  context: DriverContext,
+  context: TransferContext,
   { product, migrate }: { readonly product: Product; readonly migrate: boolean },
 ): Promise<Transfer> {
   const { runtime, namespace } = context
@@ -149,7 +150,7 @@ export async function mysqlTransfer(
   return {
     collections: {
       ...mysqlCollections({ runtime, namespace, connection, database }),
-      records: mysqlRecordItems(store, nowMs),
+      records: mysqlRecordItems({ ...store, includesExpired: context.isErasure }, nowMs),
     },
     database,
     identity: `mysql ${row?.server}`,
@@ -195,6 +196,7 @@ export async function mysqlTransfer(
       if (kinds.includes('jobs')) await ensureSchema(context, database, mysqlSchemas[server].jobs)
     },
     rates: sqlRates(store),
+    erasure: sqlErasure(store, database, nowMs),
     clearCache: () => clearSqlCache(store),
     clearSpace: (space) => clearSqlSpace(store, space),
     clear: (kind) => clearSql(store, kind, jobDeletions),

@@ -2,7 +2,7 @@
  * Opens a Postgres database for `holdfast move`.
  */
 
-import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { TransferContext } from '../../../core/ports/driver.ts'
 import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { locationSql } from '../../../core/runtime/text/database-location.ts'
@@ -15,6 +15,7 @@ import {
   clearSqlSpace,
   type Deletions,
 } from '../../shared/transfer/sql-clear.ts'
+import { sqlErasure } from '../../shared/transfer/sql-erasure.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlRates } from '../../shared/transfer/sql-rates.ts'
@@ -53,7 +54,7 @@ const SESSIONS =
 
 export async function postgresTransfer(
   source: ClientSource,
-  context: DriverContext,
+  context: TransferContext,
   { schema, migrate }: PostgresSettings,
 ): Promise<Transfer> {
   const { runtime, namespace } = context
@@ -93,7 +94,7 @@ export async function postgresTransfer(
   return {
     collections: {
       ...postgresCollections({ runtime, namespace, connection, database }),
-      records: postgresRecordItems(store, nowMs),
+      records: postgresRecordItems({ ...store, includesExpired: context.isErasure }, nowMs),
     },
     database,
     search: searchOnDemand(connection, context, (tables) =>
@@ -125,6 +126,7 @@ export async function postgresTransfer(
       if (kinds.includes('jobs')) await ensureSchema(context, database, postgresJobSchema)
     },
     rates: sqlRates(store),
+    erasure: sqlErasure(store, database, nowMs),
     clearCache: () => clearSqlCache(store),
     clearSpace: (space) => clearSqlSpace(store, space),
     clear: (kind) => clearSql(store, kind, jobDeletions),

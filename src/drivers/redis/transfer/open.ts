@@ -2,7 +2,7 @@
  * Opens a Redis server or a Redis Cluster for `holdfast move`.
  */
 
-import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { TransferContext } from '../../../core/ports/driver.ts'
 import type { CollectionKind, Leftover, Transfer } from '../../../core/ports/transfer/transfer.ts'
 import {
   historyLeftover,
@@ -28,6 +28,7 @@ import { createStoredSettings } from '../namespace/settings.ts'
 import { createMigrationTarget } from '../server/migrations.ts'
 import { findServerError } from '../server/preflight.ts'
 import { redisActivity } from './activity.ts'
+import { redisErasure } from './erasure.ts'
 import { redisCollections } from './index.ts'
 import { redisRateItems } from './rates.ts'
 import { readClock, redisRecordItems } from './records.ts'
@@ -50,7 +51,7 @@ return string.format('%.0f', highest)`
 
 export function redisTransfer(
   target: RedisTarget,
-  context: DriverContext,
+  context: TransferContext,
   migrate: boolean,
 ): Promise<Transfer> {
   const { runtime, namespace } = context
@@ -68,7 +69,7 @@ export function redisTransfer(
       const settings = createStoredSettings(connection)
       const spreads = isClusterClient(target.client) || primaries.length > 1
       const transferContext = { connection, runtime, timers, namespace, settings, spreads }
-      const records = redisRecordItems(transferContext)
+      const records = redisRecordItems(transferContext, context.isErasure)
       const markerKey = [moveMarkerKey(namespace)]
       const { server, facts } = primaries[0] ?? {}
       // If the server reports no run id or database, the move detects identical stores by finding its own marker on the other
@@ -98,6 +99,7 @@ export function redisTransfer(
         swapMark: async (expected, next) =>
           (await connection.script(swapScript, markerKey, [expected ?? '', next])) === 1,
         rates: redisRateItems(connection, namespace),
+        erasure: redisErasure(transferContext),
         clearCache: () => deleteMatching(connection, `${cachePrefix(connection, namespace)}*`),
         clearSpace: records.clearSpace,
         clear: (kind) => clearCollection(connection, namespace, kind),

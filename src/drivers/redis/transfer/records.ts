@@ -19,12 +19,12 @@ local now = time[1] * 1000 + math.floor(time[2] / 1000)`
 const prelude = `${readClock}
 local versions, values, names, due, ends = unpack(KEYS)`
 
-/** ARGV: start of the range. Returns the last key if more may follow, and the records. */
+/** ARGV: start of the range, and 1 to include expired records. Returns the last key if more may follow, and the records. */
 const readScript = `${prelude}
 local page, bytes = {}, 0
 for at, key in ipairs(call('ZRANGEBYLEX', names, ARGV[1], '+', 'LIMIT', 0, 1000)) do
   local expires = call('ZSCORE', ends, key)
-  if not expires or tonumber(expires) > now then
+  if not expires or tonumber(expires) > now or ARGV[2] == '1' then
     local value = call('HGET', values, key)
     bytes = bytes + #value
     page[#page + 1] = { key, value, call('HGET', versions, key), call('ZSCORE', due, key) or '', expires or '' }
@@ -66,7 +66,10 @@ export interface RedisRecordItems extends Collection<RecordItem> {
   readonly clearSpace: Transfer['clearSpace']
 }
 
-export function redisRecordItems(context: RedisTransferContext): RedisRecordItems {
+export function redisRecordItems(
+  context: RedisTransferContext,
+  includesExpired = false,
+): RedisRecordItems {
   const { connection, namespace, settings, spreads } = context
   const scope = scopeOf(namespace, '')
   const pattern = `{holdfast:records*:${escapeGlob(scope)}`
@@ -98,7 +101,11 @@ export function redisRecordItems(context: RedisTransferContext): RedisRecordItem
 
   return {
     names: async () => [
-      ...new Set((await readSummaries()).flatMap(({ space, count }) => (count > 0 ? [space] : []))),
+      ...new Set(
+        (await readSummaries()).flatMap(({ space, count }) =>
+          count > 0 || includesExpired ? [space] : [],
+        ),
+      ),
     ],
     highestVersion: async () =>
       (await readSummaries()).reduce(
@@ -111,7 +118,10 @@ export function redisRecordItems(context: RedisTransferContext): RedisRecordItem
       const bucket = Number.parseInt(after, 10)
       const key = after.slice(after.indexOf(' ') + 1)
       const keys = bucketKeys(name, bucket < 0 ? undefined : bucket)
-      const reply = await connection.script(readScript, keys, [key === '' ? '-' : `(${key}`])
+      const reply = await connection.script(readScript, keys, [
+        key === '' ? '-' : `(${key}`,
+        Number(includesExpired),
+      ])
       const [last, rows] = reply as [string, Row[]]
       const items = rows.map(
         ([key, value, version, due, expires]): RecordItem => ({

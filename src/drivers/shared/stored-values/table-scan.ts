@@ -1,5 +1,5 @@
 /**
- * Reads the values in one column of a table for key rotation, in short pages along its key, and replaces them by
+ * Reads the values in one column of a table for key rotation and erasure, in short pages along its key, and replaces them by
  * compare-and-set. It holds no transaction open.
  */
 import type { StoredValues } from '../../../core/ports/data/stored-values.ts'
@@ -39,14 +39,66 @@ export function columnValues(
 
 async function* scan(
   database: DatabaseStore,
-  { table, keys, column, names, placeOf }: ValueColumn,
+  valueColumn: ValueColumn,
   current: string | undefined,
 ): ReturnType<StoredValues> {
+  const { column, names, placeOf } = valueColumn
+  const value = `t.${column}`
+  const start = `substr(${value}, 1, ${current?.length ?? 1})`
+  // A current value is not sent.
+  const isCurrent = `CASE WHEN ${start} = ? THEN 'current' ELSE '' END`
+  const outdated = `CASE WHEN ${start} = ? THEN NULL ELSE ${value} END`
+  const prefixes = [current ?? '', current ?? '']
+  const rows = tableRows(database, valueColumn, [isCurrent, outdated, ...names], prefixes)
+  for await (const { key, texts } of rows) {
+    const [currency, text = '', ...placeNames] = texts
+    const stored = currency && current !== undefined ? undefined : text
+    const place = stored === '' ? undefined : placeOf(...placeNames)
+    if (place === undefined) continue
+    const replace = (next: string) => replaceValue(database, valueColumn, key, text, next)
+    yield { place, stored, replace }
+  }
+}
+
+type Table = Pick<ValueColumn, 'table' | 'keys'>
+
+export interface TableRow {
+  readonly key: readonly PartValue[]
+  /** `''` for null. */
+  readonly texts: readonly string[]
+}
+
+/** A column may have a name that MySQL reserves, such as `key`. */
+export const equalColumns = ({ dialect }: DatabaseStore, columns: readonly string[]): string =>
+  columns.map((name) => (dialect === 'mysql' ? `\`${name}\` = ?` : `${name} = ?`)).join(' AND ')
+
+/** Compare-and-set. @returns whether the row still had the value `stored`. */
+export async function replaceValue(
+  database: DatabaseStore,
+  { table, keys, column }: Omit<ValueColumn, 'names' | 'placeOf'>,
+  key: TableRow['key'],
+  stored: string,
+  next: string,
+): Promise<boolean> {
+  const returning = database.dialect === 'mysql' ? '' : ' RETURNING 1'
+  const text = `UPDATE ${table} SET ${column} = ? WHERE ${equalColumns(database, [...keys, column])}${returning}`
+  return (await database.run({ text, values: [next, ...key, stored] })).changed > 0
+}
+
+/**
+ * @param expressions of the table, which has the alias `t`.
+ * @param values their parameters.
+ */
+export async function* tableRows(
+  database: DatabaseStore,
+  { table, keys }: Table,
+  expressions: readonly string[],
+  values: readonly PartValue[] = [],
+): AsyncIterable<TableRow> {
   const isMysql = database.dialect === 'mysql'
   const selected = [
     ...keys.map((key, index) => `t.${key} AS k${index}`),
-    ...names.map((name, index) => `${name} AS n${index}`),
-    `CASE WHEN t.${column} IS NULL THEN '' WHEN substr(t.${column}, 1, ${current?.length ?? 1}) = ? THEN NULL ELSE t.${column} END AS found`,
+    ...expressions.map((expression, index) => `${expression} AS n${index}`),
   ]
   const keyColumns = keys.map((key) => `t.${key}`)
   // MySQL uses no index for a comparison of rows.
@@ -58,27 +110,17 @@ async function* scan(
         )
         .join(' OR ')
     : `(${keyColumns}) > (${keyColumns.map(() => '?')})`
-  // A column may have a name that MySQL reserves, such as `key`.
-  const matches = [...keys, column].map((key) => (isMysql ? `\`${key}\` = ?` : `${key} = ?`))
-  const update = `UPDATE ${table} SET ${column} = ? WHERE ${matches.join(' AND ')}`
   for (let last: PartValue[] | undefined; ; ) {
     const after = isMysql ? last?.flatMap((_, index, all) => all.slice(0, index + 1)) : last
     const { rows } = await database.run({
       text: `SELECT ${selected} FROM ${table} t ${last ? `WHERE ${afterCursor}` : ''} ORDER BY ${keyColumns} LIMIT ${pageRows}`,
-      values: [current ?? '', ...(after ?? [])],
+      values: [...values, ...(after ?? [])],
     })
     for (const row of rows) {
-      const key = keys
+      last = keys
         .map((_, index) => row[`k${index}`])
         .map((value) => (value instanceof Uint8Array ? toText(value) : (value as PartValue)))
-      last = key
-      const stored = row.found === null ? undefined : toText(row.found)
-      const place =
-        stored === '' ? undefined : placeOf(...names.map((_, index) => toText(row[`n${index}`])))
-      if (place === undefined) continue
-      const replace = (text: string) =>
-        database.run({ text: update, values: [text, ...key, stored ?? ''] })
-      yield { place, stored, replace }
+      yield { key: last, texts: expressions.map((_, index) => toText(row[`n${index}`])) }
     }
     if (rows.length < pageRows) return
   }

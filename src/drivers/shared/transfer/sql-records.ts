@@ -23,14 +23,15 @@ const pageItemsMax = 1_000
 const pageBytesMax = 4_000_000
 
 export function sqlRecordReader(
-  { query, queryIfExists, namespace }: SqlStore,
+  { query, queryIfExists, namespace, includesExpired }: SqlStore,
   columns: RecordColumns,
   nowMs: () => Promise<number>,
 ): Pick<Collection<RecordItem>, 'names' | 'read'> {
   const { table, key, value, valueBytes, version, dueAtMs, expiresAtMs } = columns
   const [scope, end] = prefixRange(scopeOf(namespace, ''))
   const inSpace = `from ${table} r where r.space = ? and ${key} > ?`
-  const isAlive = `${value} is not null and coalesce(${expiresAtMs} > ?, true)`
+  const isUnexpired = `${value} is not null and coalesce(${expiresAtMs} > ?, true)`
+  const isAlive = includesExpired ? `(${isUnexpired} or true)` : isUnexpired
   return {
     async names() {
       const names: string[] = []
@@ -66,7 +67,7 @@ export function sqlRecordReader(
         (row): RecordItem => ({
           type: 'record',
           key: String(row.id),
-          value: String(row.value),
+          value: String(row.value ?? ''),
           dueAtMs: optionalNumber(row.due),
           expiresAtMs: optionalNumber(row.expires),
           local: { version: String(row.version) },

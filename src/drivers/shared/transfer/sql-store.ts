@@ -10,6 +10,8 @@ export type Row = Readonly<Record<string, unknown>>
 export interface SqlStore {
   readonly dialect: DatabaseStore['dialect']
   readonly namespace: string
+  /** Whether records are also read after they have expired. */
+  readonly includesExpired?: boolean | undefined
   query(text: string, values?: readonly Value[]): Promise<readonly Row[]>
   /** @returns the number of rows that it changed. */
   change(text: string, values?: readonly Value[]): Promise<number>

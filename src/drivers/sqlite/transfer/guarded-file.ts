@@ -28,11 +28,18 @@ const queryColumn = (database: SyncDatabase, sql: string): string[] =>
     .run([])
     .rows.map((row) => String(Object.values(row)[0]))
 
-/** @throws {ConfigurationError | CorruptDataError | FormatTooNewError} it is not a store that this release can read. */
-export async function openGuardedFile(runtime: Runtime, path: string): Promise<GuardedFile> {
+/**
+ * @param isShared an existing file is opened as a node opens it, so that the caller can work beside nodes.
+ * @throws {ConfigurationError | CorruptDataError | FormatTooNewError} it is not a store that this release can read.
+ */
+export async function openGuardedFile(
+  runtime: Runtime,
+  path: string,
+  isShared = false,
+): Promise<GuardedFile> {
   const exists = async (): Promise<boolean> => (await runtime.disk.stat(path)) !== undefined
   let old: readonly string[] = []
-  let isPrepared = false
+  let isPrepared = isShared && (await exists())
   let isClosed = false
   let current: Promise<Pick<SqlFile, 'run' | 'close'>> | undefined
 

@@ -2,7 +2,7 @@
  * Opens a SQLite file for `holdfast move`.
  */
 
-import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { TransferContext } from '../../../core/ports/driver.ts'
 import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
@@ -12,6 +12,7 @@ import {
   clearSqlSpace,
   type Deletions,
 } from '../../shared/transfer/sql-clear.ts'
+import { sqlErasure } from '../../shared/transfer/sql-erasure.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { sqlRates } from '../../shared/transfer/sql-rates.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
@@ -36,13 +37,14 @@ const HIGHEST = `
   UNION ALL SELECT CAST(incarnation AS TEXT) FROM holdfast_registry_counter
   UNION ALL SELECT CAST(CASE WHEN boot = ? THEN last ELSE max(last, reserved) END AS TEXT) FROM holdfast_lease_token`
 
-export async function sqliteTransfer(path: string, context: DriverContext): Promise<Transfer> {
+export async function sqliteTransfer(path: string, context: TransferContext): Promise<Transfer> {
   const { runtime, namespace } = context
-  const file = await openGuardedFile(runtime, path)
+  const file = await openGuardedFile(runtime, path, context.isErasure)
   const database = databaseFromFile(file)
   const transferContext = { runtime, namespace, file, database }
   const store = sqliteStore(transferContext)
-  const records = sqliteRecordItems(transferContext)
+  const records = sqliteRecordItems(transferContext, context.isErasure)
+  const nowMs = async (): Promise<number> => Math.floor(runtime.clock.wallMs())
   const isOld = (): boolean => file.oldNamespaces().includes(namespace)
   return {
     collections: {
@@ -59,7 +61,7 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
       (await file.isOpenElsewhere())
         ? [{ what: 'a process that has the file open', id: 'file' }]
         : [],
-    nowMs: async () => Math.floor(runtime.clock.wallMs()),
+    nowMs,
     highestNumber: async () => highestOf(await store.query(HIGHEST, [runtime.clock.bootId])),
     additions: sqlAdditions(store, 'holdfast_document_addition', 'forget_ms'),
     leftovers: () => sqlLeftovers(store),
@@ -70,6 +72,7 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
       if (kinds.includes('jobs')) await ensureSchema(context, database, sqliteJobSchema)
     },
     rates: sqlRates(store),
+    erasure: sqlErasure(store, database, nowMs),
     clearCache: () => clearSqlCache(store),
     clearSpace: (space) => clearSqlSpace(store, space),
     clear: (kind) => clearSql(store, kind, jobDeletions),

@@ -46,7 +46,10 @@ export function sqliteStore({ file, database, namespace }: SqliteTransferContext
   })
 }
 
-export function sqliteRecordItems(context: SqliteTransferContext): Collection<RecordItem> {
+export function sqliteRecordItems(
+  context: SqliteTransferContext,
+  includesExpired = false,
+): Collection<RecordItem> {
   const { file, namespace, runtime } = context
   const readClock = createDueClock(runtime.clock)
   async function nowMs(): Promise<number> {
@@ -56,7 +59,7 @@ export function sqliteRecordItems(context: SqliteTransferContext): Collection<Re
     return Number((await file.run({ mode: 'read', statements })).results[0]?.rows[0]?.now)
   }
   return {
-    ...sqlRecordReader(sqliteStore(context), columns, nowMs),
+    ...sqlRecordReader({ ...sqliteStore(context), includesExpired }, columns, nowMs),
     async write(name, items) {
       const space = scopeOf(namespace, name)
       const toStatements = ({ key, value, dueAtMs, expiresAtMs, local }: RecordItem) => {

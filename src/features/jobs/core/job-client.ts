@@ -34,7 +34,7 @@ import { createListMethods } from './search/one-name.ts'
 import { createPageSize, type PageSize } from './store/page-size.ts'
 import { createNameClient } from './store/store-client.ts'
 import type { Begun, JobStats } from './types.ts'
-import { createJobValues } from './values.ts'
+import { createJobValues, parseMeta } from './values.ts'
 import { createStatusPoller } from './waiting/status-poller.ts'
 import { changes, run, type WaitContext, wait, watch } from './waiting/wait.ts'
 import { listLiveWorkers } from './worker/presence.ts'
@@ -270,6 +270,10 @@ function requireSameInput(
   existing: { input: string; meta: string },
 ): void {
   const { id } = job
+  if (parseMeta(existing.meta).erased) {
+    const message = `${subject} already has the id "${id}", whose data was erased; use a new id`
+    throw new KeyReusedError(message, { details: { id } })
+  }
   if (
     existing.input === job.input ||
     isSameValue(values.decodeInput(job), values.decodeInput({ id, ...existing }))

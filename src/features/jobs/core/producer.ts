@@ -231,7 +231,7 @@ export function prepareJob(
     uniqueKey: unique?.until === 'ended' ? unique.key : undefined,
     retainMs: retainMsToStore(client.options),
     retainFailedMs: isRun ? client.options.retainFailedMs : undefined,
-  } satisfies Record<Exclude<keyof JobMeta, 'delivery'>, unknown>)
+  } satisfies Record<Exclude<keyof JobMeta, 'delivery' | 'erased'>, unknown>)
   return {
     id,
     input: encodedInput,

@@ -62,6 +62,8 @@ export interface JobMeta extends TraceHeaders, AttemptOptions {
   readonly retainFailedMs?: number
   /** The message of the outbox that added the job, or last set its debounced input. */
   readonly delivery?: string
+  /** Set by `erase`, which has removed its values: how it had ended, and until when its id is kept. */
+  readonly erased?: { readonly status: JobEnd<unknown>['status']; readonly untilMs: number }
 }
 
 /**

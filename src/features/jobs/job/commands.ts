@@ -96,10 +96,12 @@ async function retry(
 /** Makes an ended job or run `waiting`, and takes its unique key again. */
 export async function writeRetry(
   client: JobClient,
-  { id, meta }: StoredJob,
+  { id, meta, state, status, entries }: StoredJob,
   write: Omit<JobWrite, 'id' | 'move'>,
 ): Promise<WriteResult> {
-  const { hasKey, uniqueKey: key } = parseMeta(meta)
+  const { hasKey, uniqueKey: key, erased } = parseMeta(meta)
+  // It has no input to run with.
+  if (erased) return { outcome: 'refused', state, status, entries }
   // Only the store knows the key of a job that release 0.4 or SQL has begun.
   const unique = hasKey && key === undefined ? undefined : { key }
   const result = await client.write({ ...write, id, move: { to: 'retry', unique } })

@@ -16,6 +16,7 @@ export interface ValueKind {
 }
 
 const messages = ['node/encryption/messages.ts']
+const erasure = 'tools/erase/places/tables.ts'
 const raft = {
   writers: [
     'features/coordination/consensus/member/replica.ts',
@@ -53,10 +54,12 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
   answer: rewritten(
     'results of idempotency keys',
     'features/transactions/idempotency/response-table.ts',
+    erasure,
   ),
   effect: rewritten(
     'results of participants',
     'features/transactions/participant/node-participant.ts',
+    erasure,
   ),
   branch: rewritten(
     'results of two-phase commits',
@@ -65,6 +68,7 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
   'workflow-step': rewritten(
     'results of transactional workflow steps',
     'features/jobs/workflow/transactions/transaction-steps.ts',
+    erasure,
   ),
   audit: {
     about: 'entries of audit logs',

@@ -5,9 +5,9 @@
 
 import type { StoredValue } from '../../../core/ports/data/stored-values.ts'
 import type { NewJob } from '../../../core/ports/jobs/job-store.ts'
+import type { Keyring } from '../../../core/primitives/encryption/keyring.ts'
 import { inputPlace } from '../../../drivers/shared/stored-values/job-places.ts'
 import { tryDecrypt } from './try-decrypt.ts'
-import type { NodeKeyring } from './usage.ts'
 
 /** As `src/features/jobs/core/outbox/destination.ts` stores them. */
 const outboxName = 'holdfast-jobs'
@@ -16,7 +16,7 @@ interface Message {
 }
 
 /** Returns the stored value and, if it is a job in the outbox, also the job's input inside it. */
-export function withJobInput(keys: NodeKeyring, value: StoredValue): readonly StoredValue[] {
+export function withJobInput(keys: Keyring, value: StoredValue): readonly StoredValue[] {
   const { place, stored = '' } = value
   if (place[0] !== 'outbox' || place[1] !== outboxName) return [value]
   const message = parseMessage(tryDecrypt(keys, stored, place))

@@ -25,6 +25,8 @@ export interface EncryptionAccess {
 }
 
 export interface NodeKeyring extends Keyring, EncryptionAccess {
+  /** Records no usage, for a reader that must change nothing. */
+  readonly untracked: Keyring
   recordUsage(kind: string, name?: string): void
 }
 
@@ -88,6 +90,7 @@ export function withUsageTracking(
   return {
     ...keys,
     ...access,
+    untracked: keys,
     recordUsage,
     encrypt(text, place) {
       recordUsage(place[0])

@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { closestWord } from '../../../core/errors/suggestion.ts'
 import { shownValue } from '../../../core/options/arguments.ts'
-import type { OptionTable, OptionValues } from './option.ts'
+import type { Option, OptionTable, OptionValues } from './option.ts'
 
 /** A positional argument. */
 export interface Operand {
@@ -25,6 +25,8 @@ export interface Command {
   readonly notes: string
   readonly operands: readonly Operand[]
   readonly options: OptionTable
+  /** An error must not quote an argument, which may be personal data. */
+  readonly hidesArguments?: boolean
   /**
    * @returns the exit code.
    * @throws {InvalidArgumentError} if the arguments are invalid.
@@ -38,13 +40,14 @@ export interface CommandDefinition<Table extends OptionTable> {
   readonly notes?: string
   readonly operands?: readonly Operand[]
   readonly options: Table
+  readonly hidesArguments?: boolean
   /** Receives validated values. Import the implementation here, so that other commands do not load it. */
   run(values: OptionValues<Table>, operands: readonly string[]): Promise<number>
 }
 
 export function command<Table extends OptionTable>(definition: CommandDefinition<Table>): Command {
-  const { name, about, notes = '', operands = [], options } = definition
-  const spec = { name, about, notes, operands, options }
+  const { name, about, notes = '', operands = [], options, hidesArguments = false } = definition
+  const spec = { name, about, notes, operands, options, hidesArguments }
   return {
     ...spec,
     async run(args) {
@@ -100,11 +103,13 @@ function parseArguments(spec: CommandSpec, args: readonly string[]): ParsedArgum
     if (option === undefined) throw unknownOption(spec, rawName)
     const text = readOptionText(`--${name}`, option.kind?.expected, value, inlineValue === true)
     const previous = option.kind?.accumulates ? texts.get(name) : undefined
-    texts.set(name, previous === undefined ? text : `${previous},${text}`)
+    texts.set(name, previous === undefined ? text : previous + separatorOf(option) + text)
   }
   requireOperands(spec, operands)
   return { texts, operands }
 }
+
+const separatorOf = ({ kind }: Option<unknown>): string => kind?.separator ?? ','
 
 function readOptionText(
   name: string,
@@ -141,5 +146,6 @@ function requireOperands(spec: CommandSpec, values: readonly string[]): void {
   }
   const extra = values[operands.length]
   if (extra === undefined || operands.at(-1)?.count === 'any') return
-  throw new InvalidArgumentError(`${shownValue(extra)} is too much; expected: ${formatUsage(spec)}`)
+  const shown = spec.hidesArguments ? 'an argument' : shownValue(extra)
+  throw new InvalidArgumentError(`${shown} is too much; expected: ${formatUsage(spec)}`)
 }

@@ -15,6 +15,8 @@ export interface ValueKind<Value> {
   readonly choices?: readonly string[]
   /** A list to which each repetition of the option adds. Otherwise the last one counts. */
   readonly accumulates?: boolean
+  /** What joins the repetitions for `parse`. Default: a comma. */
+  readonly separator?: string
   /** @returns `undefined` if the text is invalid. */
   parse(text: string): Value | undefined
 }

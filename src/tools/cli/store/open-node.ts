@@ -8,11 +8,10 @@ import process from 'node:process'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { Driver } from '../../../core/ports/driver.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { recordPorts } from '../../../core/ports/record-ports.ts'
 import { nodeRuntime } from '../../../core/runtime/nodejs/node-runtime.ts'
 import { sqlite } from '../../../drivers/sqlite/driver.ts'
 import { commandNode } from '../../../node/holdfast.ts'
-import { loadEngines, readEnvSecrets } from '../engine-choice.ts'
+import { loadEngines, modulePorts, readEnvSecrets } from '../engine-choice.ts'
 import { brokerDriver, schemeOf, serverDriver } from './drivers.ts'
 import { chooseNamespace, defaultFile, listSqliteNamespaces } from './sqlite-store.ts'
 import { type StoreValues, storeForms } from './store-options.ts'
@@ -24,7 +23,7 @@ interface OpenStore {
 
 async function open(subject: string, store: string, values: StoreValues): Promise<OpenStore> {
   const { schema, namespace } = values
-  const broker = subject === '--queues' ? brokerDriver(store) : undefined
+  const broker = subject === '--queues' || subject === '--logs' ? brokerDriver(store) : undefined
   const driver = await (serverDriver(store, { schema, migrate: false }) ?? broker)
   if (driver !== undefined) return { driver, namespaces: () => listNamespaces(driver, namespace) }
   const path = store.replace(/^(sqlite|file):(\/\/)?/, '')
@@ -62,7 +61,7 @@ async function openEngines(values: StoreValues) {
 export async function openNode(values: StoreValues): Promise<HoldfastNode> {
   const { drivers, found } = await openEngines(values)
   const allNamespaces = new Set(found)
-  for (const port of ['queues', 'jobs', 'database', 'leases', ...recordPorts] as const) {
+  for (const port of modulePorts) {
     const url = values[port]
     if (url === undefined) continue
     const { driver, namespaces } = await open(`--${port}`, url, values)

@@ -1,6 +1,7 @@
 /**
  * The options with which `holdfast console` and `holdfast work` name a store.
  */
+import type { NodePort } from '../../../core/ports/driver.ts'
 import type { RecordPort } from '../../../core/ports/record-ports.ts'
 import { type Option, optional } from '../command-line/option.ts'
 import { text } from '../command-line/value-kinds.ts'
@@ -11,9 +12,7 @@ type Name = 'namespace' | 'schema' | 'queues' | 'jobs' | 'database' | 'engine'
 
 export interface StoreValues
   extends Readonly<Record<'store' | 'namespace' | 'schema' | 'engine', string | undefined>>,
-    Readonly<
-      Partial<Record<'queues' | 'jobs' | 'database' | 'leases' | RecordPort, string | undefined>>
-    > {}
+    Readonly<Partial<Record<NodePort, string | undefined>>> {}
 
 export const storeOptions: Readonly<Record<Name, Option<string | undefined>>> = {
   namespace: optional(text('NAME', 100), 'the namespace (default: the only one in the store)'),
@@ -41,6 +40,19 @@ export const recordPortOptions: Readonly<Record<RecordPort, Option<string | unde
   stores: optional(text('URL'), 'the engine of stores, if it is another'),
   idempotency: optional(text('URL'), 'the engine of idempotency keys, if it is another'),
   counters: optional(text('URL'), 'the engine of counters, if it is another'),
+}
+
+type OtherPort = 'records' | 'logs' | 'cache' | 'rates' | 'search' | 'leases'
+
+/** For commands that visit every engine. */
+export const portOptions: Readonly<Record<OtherPort | RecordPort, Option<string | undefined>>> = {
+  records: optional(text('URL'), 'the engine of sagas and other records, if it is another'),
+  logs: optional(text('URL'), 'the engine of topics, if it is another'),
+  cache: optional(text('URL'), 'the engine of caches, if it is another'),
+  rates: optional(text('URL'), 'the engine of rate limits, if it is another'),
+  search: optional(text('URL'), 'the engine of search indexes, if it is another'),
+  leases: leasesOption,
+  ...recordPortOptions,
 }
 
 export const storeNotes: string =

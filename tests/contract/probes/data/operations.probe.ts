@@ -160,3 +160,7 @@ export const probes = [
     },
   }),
 ]
+
+export const unprobed = {
+  erase: 'A tool that reads every store once. `tests/tools/erase` has its cases.',
+}

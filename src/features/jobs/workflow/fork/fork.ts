@@ -151,10 +151,11 @@ async function prepareFork(
       `${client.subject} has no id "${id}": it was never begun, or is no longer retained`,
     )
   }
+  const meta = parseMeta(origin.meta)
+  if (meta.erased) throw new InvalidArgumentError(`run "${id}" of ${client.subject} was erased`)
   const history = await readHistory(client, id)
   const call = findForkCall(`run "${id}" of ${client.subject}`, history, options)
   const forkPosition = call.firstAt
-  const meta = parseMeta(origin.meta)
   const { timeoutMs } = meta
   const {
     entries: selected,

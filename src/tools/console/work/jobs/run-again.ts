@@ -26,7 +26,7 @@ export async function runAgain(
   getDefinition: () => Promise<InferredDefinition>,
 ): Promise<boolean> {
   const { id, status, group, priority, tags, meta } = job
-  if (!hasEnded(status)) return false
+  if (!hasEnded(status) || parseMeta(meta).erased) return false
   let input = client.values.decodeInput(job)
   // Plain JSON may have `$` fields of its own.
   const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(toPlainJson(input))
