@@ -90,6 +90,12 @@ interface Accepting<Sent> {
   }
 }
 
+/** The compiler shows this text where a handler uses `tx`. */
+type UntypedTx = 'tx has no type after a type argument: write branch(…) and try(input: Input, …)'
+
+type UntypedBranchOptions<Input> = Omit<BranchOptions<Input, unknown, UntypedTx>, 'database'> &
+  Pick<BranchOptions<Input, unknown, unknown>, 'database'>
+
 /**
  * Defines this service's part of a TCC, saga, message or two-phase commit that another service coordinates. Each handler
  * runs in a database transaction and takes effect once, although requests arrive late, twice or out of order.
@@ -115,6 +121,12 @@ export function branch<Input, Sent = Input>(
   name: string,
   options: BatchBranchOptions<Input> & Accepting<Sent>,
 ): LocalBranch<Sent, undefined>
+/** With only the input's type. TypeScript then infers no other, so annotate the input of a handler if it uses `tx`. */
+export function branch<Input, Sent = Input>(
+  node: HoldfastNode,
+  name: string,
+  options: UntypedBranchOptions<Input> & Accepting<Sent>,
+): LocalBranch<Sent, unknown>
 /** Repeats the first signature, because the compiler may report mistakes only against the last. */
 export function branch<Input, Result, Tx, Sent = Input>(
   node: HoldfastNode,
