@@ -33,6 +33,8 @@ interface WaitState {
 interface Goal {
   /** The virtual time to reach. The result may change between calls. */
   atMs(backlog: Backlog): number
+  /** The same, if it is fixed. */
+  readonly endMs: number | undefined
   end(error?: unknown): void
 }
 
@@ -40,7 +42,7 @@ interface Goal {
 const stepsMax = 10_000
 /** The real time after which a wait that appears stuck fails. Until then, work that the pacer cannot see may still end it. */
 const graceMs = { wait: 1_000, short: 3_000 } as const
-/** After this real time, work that was passed to `inRealTime` is assumed to be blocked. */
+/** After this real time, work that was passed to `inRealTime` or `holdTime` is assumed to be blocked. */
 const realTimeMsMax = 10_000
 const shortHoldMs = 20
 /** A waiting job may be held by a rate limit, whose due time is not stored. */
@@ -60,13 +62,17 @@ export class Pacer {
   explain: () => readonly string[] = () => []
   /** Called when all work of an instant is done. If it calls `wake`, time does not move yet. */
   onIdle: () => void = () => {}
+  /** Called before time moves, if the test or a handler may have committed a transaction since the last call. */
+  onCommit: () => void = () => {}
   readonly #timeline: Timeline
   readonly #scopes: Scopes
   readonly #store: MemoryStore
   readonly #waits = new Map<Wait, WaitState>()
   readonly #goals = new Set<Goal>()
   readonly #realWork = new Set<Omit<WaitState, 'steps'>>()
+  readonly #requests = new Set<Pick<WaitState, 'sinceRealMs'>>()
   #deferred = 0
+  #mayHaveCommitted = false
   #isWoken = false
   #isTickScheduled = false
   #isTickDelayed = false
@@ -99,6 +105,7 @@ export class Pacer {
 
   noteActivity(): void {
     this.#timeline.noteActivity()
+    this.#mayHaveCommitted = true
     this.#stuckSinceMs = undefined
     this.wake()
   }
@@ -113,19 +120,40 @@ export class Pacer {
 
   /** For work that waits for a real server under virtual timeouts. Until it ends, virtual time is no faster than real time. */
   async inRealTime<Value>(work: () => Promise<Value>): Promise<Value> {
-    const start = { sinceMs: this.#timeline.nowMs, sinceRealMs: realMs() }
-    this.#realWork.add(start)
+    const end = this.beginRealTime()
     try {
       return await work()
     } finally {
-      this.#realWork.delete(start)
+      end()
       this.noteActivity()
+    }
+  }
+
+  /** As `inRealTime`, until the returned function is called. */
+  beginRealTime(): () => void {
+    const start = { sinceMs: this.#timeline.nowMs, sinceRealMs: realMs() }
+    this.#realWork.add(start)
+    return () => {
+      this.#realWork.delete(start)
+      this.wake()
+    }
+  }
+
+  /** For one request to a real server. Virtual time stands still until it ends. It is no activity, because it may be a poll. */
+  async holdTime<Value>(work: () => Promise<Value>): Promise<Value> {
+    const request = { sinceRealMs: realMs() }
+    this.#requests.add(request)
+    try {
+      return await work()
+    } finally {
+      this.#requests.delete(request)
+      this.wake()
     }
   }
 
   advance(durationMs: number): Promise<void> {
     const atMs = this.#timeline.nowMs + durationMs
-    return this.#reach(() => atMs)
+    return this.#reach(() => atMs, atMs)
   }
 
   /** Advances until no work is left but that of schedules. @returns `false` if work is still left after `stepsMax`. */
@@ -156,6 +184,7 @@ export class Pacer {
     this.onIdle = () => {}
     this.scheduled.clear()
     this.#realWork.clear()
+    this.#requests.clear()
     this.openSpans = 0
   }
 
@@ -170,7 +199,7 @@ export class Pacer {
     this.#waits.clear()
   }
 
-  async #reach(atMs: Goal['atMs']): Promise<void> {
+  async #reach(atMs: Goal['atMs'], endMs?: number): Promise<void> {
     if (this.#isClosed) throw new ClosedError('the node was stopped')
     const endWait = this.#scopes.beginWait(this.#scopes.current())
     await new Promise<void>((resolve, reject) => {
@@ -179,8 +208,9 @@ export class Pacer {
         if (error === undefined) resolve()
         else reject(error)
       }
-      const goal = { atMs, end }
+      const goal = { atMs, endMs, end }
       this.#goals.add(goal)
+      this.#mayHaveCommitted = true
       this.wake()
     }).finally(endWait)
   }
@@ -230,9 +260,10 @@ export class Pacer {
       return undefined
     }
     if (this.#scopes.isHandlerBusy() || isLoadingLazyModule()) return 'held'
-    for (const { sinceMs, sinceRealMs } of this.#realWork) {
-      const nextMs = (timeline.timers[0]?.atMs ?? never) - sinceMs
-      if (realMs() - sinceRealMs < Math.min(nextMs, realTimeMsMax)) return 'held'
+    if (this.#isWaitingForServer()) return 'held'
+    if (this.#mayHaveCommitted) {
+      this.#mayHaveCommitted = false
+      this.onCommit()
     }
     for (const wait of this.#waits.keys()) wait.poll?.()
     this.onIdle()
@@ -247,6 +278,19 @@ export class Pacer {
     else if (isSleeping) this.#moveTime(backlog, never)
     else return this.#serveWaits(backlog)
     return undefined
+  }
+
+  #isWaitingForServer(): boolean {
+    const { timers, nowMs } = this.#timeline
+    for (const { sinceRealMs } of this.#requests)
+      if (realMs() - sinceRealMs < realTimeMsMax) return true
+    const isAdvanceOver = [...this.#goals].some(
+      ({ endMs }) => endMs !== undefined && endMs <= nowMs,
+    )
+    const nextMs = isAdvanceOver ? never : (timers[0]?.atMs ?? never)
+    for (const { sinceMs, sinceRealMs } of this.#realWork)
+      if (realMs() - sinceRealMs < Math.min(nextMs - sinceMs, realTimeMsMax)) return true
+    return false
   }
 
   #approachGoals(backlog: Backlog): void {

@@ -1,9 +1,11 @@
 /**
  * What outlives a process under test: its clock and its store. It runs one process at a time.
  */
+
 import { randomBytes } from 'node:crypto'
 import { MemoryStore } from './memory-store.ts'
 import { Pacer } from './pacer.ts'
+import { RealDatabases } from './real-databases.ts'
 import { Scopes } from './scopes.ts'
 import { Timeline } from './timeline.ts'
 
@@ -20,11 +22,14 @@ export class TestMachine {
   readonly store: MemoryStore = new MemoryStore()
   readonly timeline: Timeline
   readonly pacer: Pacer
+  readonly databases: RealDatabases
   #isClosed = false
 
   constructor(startMs: number) {
     this.timeline = new Timeline(startMs)
     this.pacer = new Pacer(this.timeline, this.scopes, this.store)
+    this.databases = new RealDatabases(this.pacer, this.scopes, this.timeline)
+    this.pacer.onCommit = () => this.databases.wakeListeners()
   }
 
   /** Prepares for the next process. JavaScript cannot stop a function, so handlers in real waits get to finish first. */
@@ -40,6 +45,7 @@ export class TestMachine {
     if (this.#isClosed) return
     this.#isClosed = true
     this.pacer.close()
+    this.databases.close()
     this.scopes.close()
     this.store.close()
   }

@@ -110,6 +110,7 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
     observer: { event: (name, fields) => node.observer.event(name, fields) },
   })
   const { runtime, ofDrivers } = testRuntimes(machine, { real, seed, isAlive, note })
+  machine.databases.adopt(rest)
   const node: HoldfastNode = holdfast({
     ...memoryDrivers(ofDrivers, timeline.leaseClock),
     ...rest,
@@ -117,7 +118,7 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
     observe: [watcher, ...observe],
     runtime: wrapRuntime?.(runtime) ?? runtime,
   })
-  const { isStarted, isStopping, workflows } = trackNode(context, node, async () => {
+  const { isStarted, isStopping, workflows } = trackNode(context, machine, node, async () => {
     await real.close()
     stopped?.()
   })
@@ -249,6 +250,7 @@ interface TrackedNode extends Pick<TestProcess, 'workflows'> {
 /** Replaces methods of the node in place, because features keep state by its identity. */
 function trackNode(
   context: CallContext,
+  { databases }: TestMachine,
   node: HoldfastNode,
   close: () => Promise<void>,
 ): TrackedNode {
@@ -282,6 +284,7 @@ function trackNode(
     part: (kind, name, options, make) =>
       scopes.run(nodeScope, () =>
         part(kind, name, options, () => {
+          databases.adopt(options)
           const feature = make()
           const { start: open } = feature
           if (kind === 'branch' && open) feature.start = () => pacer.inRealTime(open)

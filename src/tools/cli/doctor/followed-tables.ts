@@ -32,7 +32,10 @@ export async function checkFollowedTables(
     const [name, table] = [`${feed.namespace}/${feed.name}`, tableOf(queries.dialect, feed)]
     const isFollowed = !unfollowed.some((one) => one.name === name && one.table === table)
     const found = await inspect(queries, feed)
-    if (found?.needsKeyColumns) findings.push(await keyColumnFinding(queries, feed, name, table))
+    if (found !== undefined && found.missingColumns.length > 0)
+      findings.push(await lostKeyFinding(queries, feed, found))
+    else if (found?.needsKeyColumns)
+      findings.push(await keyColumnFinding(queries, feed, name, table))
     if (found === undefined || found.fingerprint !== undefined) continue
     const hidden = queries.dialect === 'mysql' ? ', and grant this user TRIGGER on the table' : ''
     findings.push({
@@ -55,6 +58,25 @@ export async function checkFollowedTables(
     ),
     ...findings,
   ]
+}
+
+async function lostKeyFinding(
+  queries: Queries,
+  feed: Feed,
+  { missingColumns, needsKeyColumns }: Inspection,
+): Promise<Finding> {
+  const table = tableOf(queries.dialect, feed)
+  const removal = await triggerEngines[queries.dialect].drop(queries, feed)
+  const effect = needsKeyColumns
+    ? 'all writes to it fail'
+    : 'followers cannot tell which rows change'
+  return {
+    verdict: 'bad',
+    subject,
+    found: table,
+    text: `${subject} "${feed.namespace}/${feed.name}": the key column ${missingColumns.join(', ')} of ${table} was renamed or dropped under its triggers, so ${effect}`,
+    remedy: `give the column its old name, or remove the triggers and start a process with the new key: ${removal.join('; ')};`,
+  }
 }
 
 async function keyColumnFinding(
