@@ -29,6 +29,35 @@ groups:
         annotations:
           summary: The queue {{ $labels.queue }} has dead letters, which hold back their keys. Fix the cause, then redrive them.
 
+      - alert: HoldfastOutboxAging
+        expr: max by (job, outbox) (holdfast_outbox_oldest_seconds) > 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A message of the outbox {{ $labels.outbox }} has been unsent for more than a minute. Search the log for outboxBlocked.
+
+      - alert: HoldfastOutboxDeadLetters
+        expr: max by (job, outbox) (holdfast_outbox_messages{state="dead"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The outbox {{ $labels.outbox }} has dead letters, which hold back their keys. Fix the cause, then redrive them.
+
+      # Every process reports all that is in its stores, also the work of other services. `for` outlasts a deploy.
+      - alert: HoldfastWorkUnclaimed
+        expr: max by (kind, name) (holdfast_unclaimed_work) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: No process serves the {{ $labels.kind }} {{ $labels.name }}, which has due work. Was it renamed or removed?
+
+      - alert: HoldfastWorkUnchecked
+        expr: max by (job) (holdfast_unclaimed_partial) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The check for unclaimed work fails, so its alert may not fire. Search the log for unclaimedWorkNotChecked.
+
       # Workers may be scraped under another `job` than the processes that begin jobs, so only the name is matched.
       - alert: HoldfastJobWorkersMissing
         expr: |
@@ -127,6 +156,40 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The handlers of {{ $labels.service }} fail 14 times as often as an objective of 99.9 % allows.
+
+      # Half-open counts too, because a circuit that keeps failing its probes alternates. An idle one stays half-open, and rejects nothing.
+      - alert: HoldfastCircuitOpen
+        expr: |
+          max by (job, policy) (holdfast_circuit_state{state!="closed"} unless on (job, instance, policy) holdfast_circuit_forced == 1) > 0
+            and sum by (job, policy) (increase(holdfast_policy_rejected_total{rule="circuitBreaker"}[2m])) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The circuit of the policy {{ $labels.policy }} is open, and rejects calls. Look at the service behind it.
+
+      - alert: HoldfastCircuitForced
+        expr: max by (job, policy) (holdfast_circuit_forced) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A dynamic rule has held the circuit of the policy {{ $labels.policy }} for an hour. List it with `holdfast rules list`.
+
+      - alert: HoldfastPolicyRejecting
+        expr: sum by (job, policy, rule) (rate(holdfast_policy_rejected_total{rule!~"circuitBreaker|forcedOpen"}[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.rule }} of the policy {{ $labels.policy }} keeps rejecting calls. The service is slow, or the limit too low.
+
+      - alert: HoldfastLimiterRejecting
+        expr: |
+          sum by (job, limiter) (rate(holdfast_limiter_rejected_total[5m]))
+            > (sum by (job, limiter) (rate(holdfast_limiter_allowed_total[5m]))
+              or 0 * sum by (job, limiter) (rate(holdfast_limiter_rejected_total[5m])))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The limiter {{ $labels.limiter }} rejects most calls. Look for an abusive client, a limit that is too low, or an outage of its engine.
 
       - alert: HoldfastLeaseLost
         expr: increase(holdfast_leases_lost_total[10m]) > 0

@@ -43,6 +43,7 @@ import {
   markWorking,
   type ProcessNode,
 } from './singleton/process-nodes.ts'
+import { importMonitor, type MonitorLoader, watchUnclaimedWork } from './unclaimed/watch.ts'
 
 const loadStartRetry = lazyModule(() => import('./singleton/start-retry.ts'))
 
@@ -60,7 +61,9 @@ const hourMs = 3_600_000
  */
 export function holdfast(options: HoldfastOptions): HoldfastNode {
   checkOptions(options)
-  const create = (): ProcessNode => createNode(options)
+  // A custom runtime belongs to a test, which may leave work unconsumed on purpose.
+  const loadMonitor = options.runtime === undefined ? importMonitor : undefined
+  const create = (): ProcessNode => createNode(options, { loadMonitor })
   return options.singleton ? getSingleton(options, create) : create().node
 }
 
@@ -70,7 +73,16 @@ export function commandNode(options: HoldfastOptions): HoldfastNode {
   return createNode(options, { isCommand: true }).node
 }
 
-function createNode(options: HoldfastOptions, { isCommand = false } = {}): ProcessNode {
+export interface NodeMode {
+  readonly isCommand?: boolean
+  /** Without it, the node does not check for unclaimed work. */
+  readonly loadMonitor?: MonitorLoader | undefined
+}
+
+export function createNode(
+  options: HoldfastOptions,
+  { isCommand = false, loadMonitor }: NodeMode,
+): ProcessNode {
   const { namespace, listen = '127.0.0.1:0', advertise, strict = true, singleton } = options
   const published: Publications = publications(() => runtime)
   const observer = createObserver(options, published)
@@ -91,6 +103,7 @@ function createNode(options: HoldfastOptions, { isCommand = false } = {}): Proce
   const reminder = createStartReminder(runtime, observer, parts)
   const stopController = sharedAbortController()
   let stopping: Promise<void> | undefined
+  let stopWatch: (() => Promise<void>) | undefined
   let isStarted = false
   let hasFailed = false
 
@@ -111,6 +124,7 @@ function createNode(options: HoldfastOptions, { isCommand = false } = {}): Proce
       tasks,
       ports,
       pools,
+      stopWatch,
       onStopped,
       closeRuntime,
     }
@@ -170,6 +184,7 @@ function createNode(options: HoldfastOptions, { isCommand = false } = {}): Proce
       }
       if (stopping !== undefined) return
       isStarted = true
+      if (loadMonitor) stopWatch ??= watchUnclaimedWork(node, ports, parts, loadMonitor)
       if (parts.running().names.length > 0) onWorking()
     },
     stop(options) {

@@ -19,6 +19,8 @@ import {
 
 export interface PartRegistry {
   find(kind: string, name: string): Part | undefined
+  /** Such as `queue "orders"`. */
+  keys(): readonly string[]
   had(kind: string, name: string, part: object): boolean
   part<Instance extends Part>(
     kind: string,
@@ -138,6 +140,7 @@ export function createPartRegistry(
 
   return {
     find: (kind, name) => entries.get(`${kind} "${name}"`)?.part,
+    keys: () => [...entries.keys()],
     had: (kind, name, part) => replacements?.keyOf(part) === `${kind} "${name}"`,
     part(kind, name, options, create) {
       requireText('kind of the part', kind, 100)

@@ -21,6 +21,7 @@ import type {
   Stores,
 } from '../core/ports/driver.ts'
 import { isRecordPort, type RecordPort, recordPorts } from '../core/ports/record-ports.ts'
+import type { PortMark } from '../core/ports/transfer/move-mark.ts'
 import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
 import { openOnce } from '../core/runtime/lifecycle/open-once.ts'
 import {
@@ -44,6 +45,10 @@ export interface PortOpener {
   driverOf(name: NodePort): Promise<Driver<never> | undefined>
   sharedPort<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
   registryOf(namespace: string): Promise<Stores['registry']>
+  /** The stores of the port's driver without encryption, if that driver is open and serves the port. It opens nothing. */
+  openedStores(name: Port): Promise<Partial<Stores> | undefined>
+  /** The longest interval at which an open driver polls when it is idle. */
+  idlePollMs(): number
   readonly claims: NameClaims
   /**
    * Closes every open driver, even if some fail.
@@ -75,6 +80,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
   const getDefaultDriver = openOnce(() => createDefaultDriver(context))
   const claims = createNameClaims(context, { driverOf: configuredDriver, open })
   let closed = false
+  let idlePollMs = 0
   const checkDefaultFile = openOnce(() => requireNoStrandedWork(context, configuredDriver))
   /** The name of the driver behind each opened port. */
   const engines: Partial<Record<NodePort, string>> = {}
@@ -155,6 +161,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       )
     }
     const stores = await open(driver)
+    idlePollMs = Math.max(idlePollMs, stores.records?.capabilities.idlePollMs ?? 0)
     let store = stores[offered] as NodeStores[Name] | undefined
     if (store !== undefined && stores.moveMark !== undefined) {
       const { wrapMovedStore } = await import('./moved/stores.ts')
@@ -219,6 +226,15 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       const driver = configured ?? (await resolveDriver('registry'))
       return Object.hasOwn(driver.offers, name) ? openStore(name, driver) : undefined
     },
+    async openedStores(name) {
+      const driver = configuredDriver(name) ?? getDefaultDriver.current
+      const stores = await (driver && opened.get(driver))
+      if (stores?.moveMark === undefined) return stores
+      const { parseMark } = await import('../core/ports/transfer/move-mark.ts')
+      const marks: Partial<Record<Port, PortMark | undefined>> = parseMark(stores.moveMark).ports
+      return marks[name]?.state === 'left' ? undefined : stores
+    },
+    idlePollMs: () => idlePollMs,
     async registryOf(namespace) {
       requireOpen('registry')
       requireText('namespace', namespace, 100)

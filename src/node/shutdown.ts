@@ -21,6 +21,8 @@ export interface ShutdownContext {
   readonly tasks: BackgroundTasks
   readonly ports: PortOpener
   readonly pools: PoolHolds
+  /** Ends the check for unclaimed work. */
+  readonly stopWatch: (() => Promise<void>) | undefined
   onStopped(): void
   closeRuntime(): Promise<void>
 }
@@ -50,6 +52,7 @@ export async function shutDown(
     tasks,
     ports,
     pools,
+    stopWatch,
     onStopped,
     closeRuntime,
   }: ShutdownContext,
@@ -98,6 +101,7 @@ export async function shutDown(
   // A call that awaits a saga would fail, and release its lock while another process continues the saga.
   await callGate.waitForAwaitedWork(remainingMs)
   await stopParts('worker')
+  if (stopWatch) await stopWatch()
   await callGate.close(remainingMs() * callShares.tools)
   parts.close()
   const tools = stopParts('tool')

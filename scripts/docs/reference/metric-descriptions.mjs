@@ -121,6 +121,12 @@ export const metricSections = {
   },
   'Resilience policies': {
     retries: 'Further attempts that `retry` made.',
+    limiterAllowed: 'Calls that a limiter allowed.',
+    limiterRejected:
+      'Calls that a limiter rejected. `wait` counts only if it gives up, and `takeAll` only for the limits that were reached.',
+    policyRejected:
+      'Calls that a rule rejected without making them. The rule is `forcedOpen` while a dynamic rule holds the circuit open.',
+    policyTimeouts: 'Attempts that a `timeout` gave up.',
     hedges: 'Additional attempts that `hedge` started.',
     concurrencyLimit: 'The limits that `adaptiveLimit` has chosen.',
   },
@@ -155,5 +161,7 @@ export const hiddenLabels = {
   rpcCallMs: ['service', 'procedure', 'outcome'],
   retries: ['policy'],
   hedges: ['policy'],
+  policyRejected: ['policy', 'rule'],
+  policyTimeouts: ['policy'],
   concurrencyLimit: ['policy'],
 }

@@ -26,3 +26,6 @@ export function portOfSpace(space: string): RecordPort | 'records' {
 export const placementSpace = (port: RecordPort): string => `placement:${port}`
 
 export const isPlacementSpace = (space: string): boolean => space.startsWith('placement:')
+
+/** Has what the running processes announce. Like a placement, it describes one store. */
+export const servedNamesSpace = 'served-names'

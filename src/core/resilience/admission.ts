@@ -65,6 +65,9 @@ class AdmissionExecutor<Permit> implements Executor {
   }
 }
 
+export const isAdmission = (executor: Executor | undefined): boolean =>
+  executor instanceof AdmissionExecutor
+
 /** Merges adjacent admission executors, so that a call pays the overhead of only one. */
 export function mergeAdmissions(executors: readonly Executor[]): readonly Executor[] {
   const joined: Executor[] = []

@@ -55,6 +55,8 @@ export interface Rule {
 export interface RuleContext {
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
   readonly observer: Observer
+  /** Counts a call that the rule has rejected without making it. */
+  readonly onRejected?: (() => void) | undefined
 }
 
 /** Stacks executors, the first outermost: `compose(timeout, retry)` limits the time of all attempts. */

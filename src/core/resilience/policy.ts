@@ -28,9 +28,16 @@ import { checkCallOptions } from '../options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
 import { trackCalls } from '../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
-import { mergeAdmissions } from './admission.ts'
+import { isAdmission, mergeAdmissions } from './admission.ts'
 import { isAborted, PolicyCaller, PolicyScope } from './attempt-scope.ts'
-import { type Attempt, compose, type ExecuteOptions, type Repeats, type Rule } from './executor.ts'
+import {
+  type Attempt,
+  compose,
+  type ExecuteOptions,
+  type Repeats,
+  type Rule,
+  type RuleContext,
+} from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
 import { offerPolicy } from './overrides/policy-overrides.ts'
 import { discard, isFailedResponse, responseError } from './responses.ts'
@@ -126,9 +133,19 @@ function policyPart(
   const policyScope = new PolicyScope()
   const subject = `the policy "${name}"`
   const running = trackCalls(node, subject)
+  const contextOf = ({ rule }: Rule): RuleContext => ({
+    runtime,
+    observer,
+    onRejected: () => observer.count('policyRejected', { rule }),
+  })
   const executors = rules.map((rule) =>
-    'execute' in rule ? foreignExecutor(rule) : rule.executor({ runtime, observer }, rule.options),
+    'execute' in rule ? foreignExecutor(rule) : rule.executor(contextOf(rule), rule.options),
   )
+  // `increase()` does not see the first increment of a new series.
+  for (const [index, rule] of rules.entries()) {
+    if ('rule' in rule && isAdmission(executors[index]))
+      observer.count('policyRejected', { rule: rule.rule }, 0)
+  }
   const composed = compose(...mergeAdmissions(executors))
   let executor = composed
   const withdrawTarget = offerPolicy(node, {

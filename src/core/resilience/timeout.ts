@@ -31,8 +31,8 @@ export function timeout(options: TimeoutOptions): Rule {
   return { rule: 'timeout', options, executor: createExecutor }
 }
 
-function createExecutor({ runtime }: RuleContext, options: TimeoutOptions): Executor {
-  return timeoutExecutor(runtime, options)
+function createExecutor({ runtime, observer }: RuleContext, options: TimeoutOptions): Executor {
+  return timeoutExecutor(runtime, options, () => observer.count('policyTimeouts'))
 }
 
 /**
@@ -44,6 +44,7 @@ function createExecutor({ runtime }: RuleContext, options: TimeoutOptions): Exec
 export function timeoutExecutor(
   runtime: Pick<Runtime, 'clock' | 'timers'>,
   options: TimeoutOptions,
+  onTimeout?: () => void,
 ): Executor {
   const { clock, timers } = runtime
   let { timeoutMs } = options
@@ -66,7 +67,7 @@ export function timeoutExecutor(
       return new Promise((resolve, reject) => {
         const nowMs = clock.monotonicMs()
         const allowedMs = Math.min(timeoutMs, leftMs)
-        const call = { caller, clock, pending, deadlineMs: nowMs + allowedMs, reject }
+        const call = { caller, clock, pending, deadlineMs: nowMs + allowedMs, reject, onTimeout }
         const scope = new TimedScope(call, nowMs)
         pending.add(scope)
         const onSettled = (): void => {
@@ -94,6 +95,7 @@ interface TimedCall {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly pending: Deadlines
   readonly deadlineMs: number
+  readonly onTimeout: (() => void) | undefined
   reject(error: unknown): void
 }
 
@@ -123,6 +125,7 @@ class TimedScope extends AttemptScope implements Deadline {
     const timeoutMs = Math.round(this.atMs - this.#startedMs)
     const message = `no answer within ${timeoutMs} ms`
     const error = new DeadlineExceededError('unknown', message, { details: { timeoutMs } })
+    this.#call.onTimeout?.()
     this.#call.reject(error)
     this.abort(error)
   }

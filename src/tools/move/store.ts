@@ -7,7 +7,7 @@ import { CapabilityMissingError, HoldfastError, isHoldfastError } from '../../co
 import { silentObserver } from '../../core/observability/observer.ts'
 import type { Driver, TransferContext } from '../../core/ports/driver.ts'
 import { joinedNamesSpace } from '../../core/ports/queue-store.ts'
-import { isPlacementSpace, isRecordPort } from '../../core/ports/record-ports.ts'
+import { isPlacementSpace, isRecordPort, servedNamesSpace } from '../../core/ports/record-ports.ts'
 import type { Collection, TransferItem } from '../../core/ports/transfer/collection.ts'
 import {
   additionSpace,
@@ -135,7 +135,8 @@ export async function findForeignNames(
 export async function listNames(store: Store, kind: CollectionKind): Promise<readonly string[]> {
   const names = new Set(await getCollection(store, kind).names())
   for (const name of await findForeignNames(store, kind, [...names])) names.delete(name)
-  const isLocal = (name: string): boolean => name === joinedNamesSpace || isPlacementSpace(name)
+  const isLocal = (name: string): boolean =>
+    name === joinedNamesSpace || name === servedNamesSpace || isPlacementSpace(name)
   return [...names].filter((name) => kind !== 'records' || !isLocal(name)).sort()
 }
 

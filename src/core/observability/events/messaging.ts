@@ -97,9 +97,6 @@ export const notifications: Section = {
   webhookGivenUp: error(
     '{webhook}: {id} was given up[ after {attempt} attempts][: {error}]; `redrive` restarts it',
   ),
-  messagesUnclaimable: warn(
-    '{kind} {name}: due messages wait for a process that defines this name',
-  ),
   halfMessageStillOpen: warn(
     '{name}: the transaction of message {id} seems to be open after its work has returned; the message is sent if it commits. Commit inside the work',
   ),

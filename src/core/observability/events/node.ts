@@ -16,6 +16,13 @@ export const node: Section = {
     '{subject} is answering, but some calls have waited too long for it and were given up',
   ),
   nodeNotStarted: warn('node.start() was not called: [{waiting} ]will not run until it is'),
+  workUnclaimed: error(
+    'no process serves the {kind} {name}[: {count} due][, the oldest for {oldestMs}]. If a deploy has renamed or removed it, define it again until its work has ended, or end that work with holdfast work',
+  ),
+  workClaimed: recovery('the {kind} {name} has a process again, or no more due work'),
+  unclaimedWorkNotChecked: warn(
+    'the check for unclaimed work cannot reach {subject}[: {error}]; it is retried every minute',
+  ),
   nodeDuplicated: warn(
     'another node of {namespace} in this process already runs {part}, perhaps with older code. If a framework evaluates the module again, pass singleton: true to holdfast(); if you want two nodes, pass singleton: false',
   ),

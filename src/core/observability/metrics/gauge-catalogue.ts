@@ -11,9 +11,9 @@ export interface Gauge {
 }
 
 export interface GaugeSection {
-  /** The label for what follows the slash in the section's name. */
-  readonly label?: string
-  /** The snapshot has `names`, a list of pairs of the label's value and its fields. Its other fields have no label. */
+  /** The label for what follows the slash in the section's name. With `hasNames` there may be several. */
+  readonly label?: string | readonly string[]
+  /** The snapshot has `names`, a list of pairs: the values of the labels, and their fields. Its other fields have no label. */
   readonly hasNames?: true
   /** `max`: every node sees the same thing, so their values must not be added. */
   readonly aggregator: 'sum' | 'max'
@@ -90,6 +90,24 @@ export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
       gauge('transactions_partial', '1 while some are not counted.', (of) => Number(of.isPartial)),
     ],
   },
+  unclaimed: {
+    label: ['kind', 'name'],
+    hasNames: true,
+    aggregator: 'max',
+    gauges: [
+      gauge('unclaimed_work', 'Due work of a name that no process serves.', (of) => of.count),
+      gauge('unclaimed_oldest_seconds', 'How long the oldest of it has been due.', oldest),
+      gauge('unclaimed_partial', '1 while some work is not checked.', (of) => Number(of.isPartial)),
+    ],
+  },
+  'outbox-backlogs': {
+    label: 'outbox',
+    aggregator: 'max',
+    gauges: [
+      gauge('outbox_messages', 'Unsent messages, up to 10,000.', ['waiting', 'dead']),
+      gauge('outbox_oldest_seconds', 'How long the oldest unsent message has waited.', oldest),
+    ],
+  },
   'tried-branches': {
     label: 'name',
     aggregator: 'max',
@@ -122,6 +140,19 @@ export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
         'How far the watermark is behind the clock.',
         watermarkAge,
       ),
+    ],
+  },
+  policies: {
+    label: 'policy',
+    aggregator: 'sum',
+    gauges: [gauge('policy_in_flight', 'Calls that run or wait in it.', (of) => of.inFlight)],
+  },
+  circuits: {
+    label: 'policy',
+    aggregator: 'max',
+    gauges: [
+      gauge('circuit_state', '1 for the state that it is in.', ['closed', 'halfOpen', 'open']),
+      gauge('circuit_forced', '1 while a dynamic rule holds it.', (of) => Number(of.isForced)),
     ],
   },
   rpc: {

@@ -62,7 +62,8 @@ export function gaugeReaders(
     const [kind = ''] = section.split('/', 1)
     const sources = kinds.get(kind)
     const label = gaugeSections[kind]?.label
-    const labels = label === undefined ? noLabels : { [label]: section.slice(kind.length + 1) }
+    const labels =
+      typeof label === 'string' ? { [label]: section.slice(kind.length + 1) } : noLabels
     const source = { labels, read, isReading: false }
     sources?.add(source)
     return () => void sources?.delete(source)
@@ -70,11 +71,13 @@ export function gaugeReaders(
   return { gauges, snapshot }
 }
 
-function splitByName({ label = '' }: GaugeSection, { names, ...common }: Fields): Readings {
-  const named = names as readonly (readonly [string, Fields])[]
+function splitByName({ label = [] }: GaugeSection, { names, ...common }: Fields): Readings {
+  const named = names as readonly (readonly [string | readonly string[], Fields])[]
+  const labelsOf = (values: readonly string[]): Labels =>
+    Object.fromEntries([label].flat().map((name, at) => [name, values[at] ?? '']))
   return [
     [noLabels, common],
-    ...named.map(([name, fields]) => [{ [label]: name }, fields] as const),
+    ...named.map(([values, fields]) => [labelsOf([values].flat()), fields] as const),
   ]
 }
 

@@ -234,7 +234,7 @@ class Breaker implements Admission<Permit>, Circuit {
       // Probes that have not ended in time reopen the circuit.
       if (state.kind === 'half-open') {
         this.#backoff = Math.min(backoffMax, this.#backoff * 2)
-        throw circuitOpenError(this.#open({ probes: 'unanswered' }) - nowMs)
+        throw this.#rejection(this.#open({ probes: 'unanswered' }) - nowMs)
       }
       const untilMs = nowMs + this.#options.openMs
       this.#state = {
@@ -248,8 +248,13 @@ class Breaker implements Admission<Permit>, Circuit {
     }
     const { probes = 3 } = this.#options
     if (state.kind === 'open' || state.admitted >= probes)
-      throw circuitOpenError(state.untilMs - nowMs)
+      throw this.#rejection(state.untilMs - nowMs)
     state.admitted += 1
+  }
+
+  #rejection(leftMs: number): HoldfastError {
+    this.#context.onRejected?.()
+    return circuitOpenError(leftMs)
   }
 
   #recordProbe(state: Extract<State, { kind: 'half-open' }>, failed: boolean): void {

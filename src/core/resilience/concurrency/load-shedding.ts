@@ -55,6 +55,7 @@ class LoadShedding implements Admission<number> {
     const nowMs = this.#nowMs()
     this.#sampleDelay(nowMs)
     if (this.#delayMs > this.#delayMsMax && nowMs - this.#measuredMs < freshMs) {
+      this.#context.onRejected?.()
       throw new LimitExceededError(
         `the event loop of this process is ${Math.round(this.#delayMs)} ms behind; the call was not made`,
         { details: { retryAfterMs: freshMs } },
@@ -65,6 +66,7 @@ class LoadShedding implements Admission<number> {
       // Without this decay, one slow call could cause all later ones to be rejected for ever.
       this.#averageMs *= 0.95
       const message = `a call takes about ${Math.round(this.#averageMs)} ms, and ${Math.floor(leftMs)} ms are left; it was not made`
+      this.#context.onRejected?.()
       throw new DeadlineExceededError('not-applied', message)
     }
     return nowMs

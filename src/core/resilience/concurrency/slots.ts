@@ -26,6 +26,7 @@ const noDeadline = {}
 
 export class Slots {
   readonly #runtime: RuleContext['runtime']
+  readonly #onRejected: RuleContext['onRejected']
   readonly #queue: FairQueue<Waiter | undefined>
   readonly #waiters = new Set<Waiter>()
   #limit: number
@@ -34,8 +35,10 @@ export class Slots {
   /** The slots that bypass the queue, whose timing of each call is wasted if `waitMs` is 0. */
   #unqueued = 0
 
-  constructor({ runtime, observer }: RuleContext, rule: string, limit: number, waitMs: number) {
+  constructor(context: RuleContext, rule: string, limit: number, waitMs: number) {
+    const { runtime, observer } = context
     this.#runtime = runtime
+    this.#onRejected = context.onRejected
     this.#limit = limit
     this.#waitMs = waitMs
     // A rule has no end at which it could remove a gauge.
@@ -65,7 +68,7 @@ export class Slots {
       this.#addUnqueued(1)
       return undefined
     }
-    if (this.#waitMs === 0) throw limitError(this.#limit, 0)
+    if (this.#waitMs === 0) throw this.#counted(limitError(this.#limit, 0))
     if (isAborted(attempt)) throw cancelledError(attempt.signal)
     return this.#wait(attempt)
   }
@@ -87,6 +90,11 @@ export class Slots {
     if (waitMs === this.#waitMs) return
     this.#waitMs = waitMs
     for (const waiter of this.#waiters) waiter.scheduleEnd()
+  }
+
+  #counted(rejection: Error): Error {
+    this.#onRejected?.()
+    return rejection
   }
 
   #addUnqueued(count: number): void {
@@ -122,16 +130,18 @@ export class Slots {
           attempt.addQueueTime(waitedMs, waitedMs > leftMs / 2 && isServiceAnswering)
           resolve(granted)
         },
-        shed(reason) {
+        shed: (reason) => {
           cleanUp()
           if (reason === 'late') attempt.shed()
-          reject(shedError(reason))
+          reject(this.#counted(shedError(reason)))
         },
         scheduleEnd: () => {
           const waitMs = Math.min(this.#waitMs, leftMs)
           timer?.cancel()
           timer = timers.schedule(Math.max(0, sinceMs + waitMs - clock.monotonicMs()), () =>
-            giveUp(leftMs > waitMs ? limitError(this.#limit, waitMs) : deadlineError()),
+            giveUp(
+              this.#counted(leftMs > waitMs ? limitError(this.#limit, waitMs) : deadlineError()),
+            ),
           )
         },
       }

@@ -5,7 +5,7 @@
  * happens then.
  */
 
-import { ClosedError, InvalidArgumentError } from '../../errors/errors.ts'
+import { ClosedError, InvalidArgumentError, LimitExceededError } from '../../errors/errors.ts'
 import {
   requireInteger,
   requireList,
@@ -158,6 +158,8 @@ interface LimiterInternals {
   readonly clock: { monotonicMs(): number }
   /** The decisions in this process. A refusal of `takeAll` counts for each of its limits. */
   readonly counts: { allowed: number; refused: number }
+  /** Of its metrics. */
+  readonly labels: Readonly<Record<'limiter', string>>
   toRequest(key: string, cost: number, rate: Rate | undefined): RateAsk
   readonly fallback: Fallback
 }
@@ -176,12 +178,18 @@ function limiterPart(
   const keyPrefix = `${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
   const fallback = new Fallback(outage)
   const counts = { allowed: 0, refused: 0 }
+  const labels = { limiter: name }
+  // `increase()` does not see the first increment of a new series.
+  node.observer.count('limiterRejected', labels, 0)
   let rate = codeRate
   const waited: WaitedLimit = {
     async take(key, costs, callRate, leftMs) {
       const options = { cost: sum(costs), rate: callRate }
-      const allowance = await takeFrom([[part, key, options]], options, leftMs)
-      if (allowance.allowed) counts.allowed += costs.length - 1
+      const allowance = await takeFrom([[part, key, options]], options, { leftMs })
+      if (allowance.allowed) {
+        counts.allowed += costs.length - 1
+        node.observer.count('limiterAllowed', labels, costs.length - 1)
+      }
       const isBlocked = fallback.blockedMs(keyPrefix + key, clock.monotonicMs()) > 0
       return { ...allowance, isBlocked }
     },
@@ -241,7 +249,12 @@ function limiterPart(
       checkCallOptions(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
-      await waitQueues.wait(key, { cost, rate: options?.rate, waitMs, signal })
+      try {
+        await waitQueues.wait(key, { cost, rate: options?.rate, waitMs, signal })
+      } catch (error) {
+        if (error instanceof LimitExceededError) node.observer.count('limiterRejected', labels)
+        throw error
+      }
     },
     async refund(key, options) {
       const request = toRequest(key, costOf(options), options?.rate)
@@ -281,6 +294,7 @@ function limiterPart(
     rates,
     clock,
     counts,
+    labels,
     toRequest,
     fallback,
   })
@@ -313,10 +327,11 @@ export async function takeAll(
   return takeFrom(requests, options)
 }
 
+/** @param waiting is given for a caller that waits, and so is not rejected yet. */
 async function takeFrom(
   pairs: readonly (readonly [Limiter, key: string, options?: LimitOptions | undefined])[],
   options: TakeOptions | undefined,
-  leftMs?: number,
+  waiting?: { readonly leftMs: number | undefined },
 ): Promise<Allowance> {
   const cost = costOf(options)
   const limits = pairs.map((pair) => {
@@ -333,19 +348,20 @@ async function takeFrom(
   }
   const result = await rates.take(
     limits.map(({ request }) => request),
-    leftMs,
+    waiting?.leftMs,
   )
+  const isFinal = waiting === undefined
   if (typeof result === 'object') {
     limits.forEach(({ request, fallback, clock }, index) => {
       const blockedMs = result.limits[index]?.blockedMs
       fallback.setBlock(request.key, blockedMs && clock.monotonicMs() + blockedMs)
     })
-    tally(limits, result.allowed)
+    tally(limits, result.allowed, isFinal, result.limits)
     return toAllowance(result.limits, result.allowed, true)
   }
 
   if (result === 'shed') {
-    tally(limits, false)
+    tally(limits, false, isFinal)
     return { allowed: false, remaining: 0, retryAfterMs: outageRetryMs, counted: false }
   }
 
@@ -356,7 +372,7 @@ async function takeFrom(
   if (allowed) {
     for (const { request, fallback, clock } of limits) fallback.take(request, clock.monotonicMs())
   }
-  tally(limits, allowed)
+  tally(limits, allowed, isFinal, left)
   return toAllowance(left, allowed, false)
 }
 
@@ -365,8 +381,19 @@ function ignoreClosed(error: unknown): void {
   if (!(error instanceof ClosedError)) throw error
 }
 
-function tally(limits: readonly Pick<LimiterInternals, 'counts'>[], allowed: boolean): void {
-  for (const { counts } of limits) counts[allowed ? 'allowed' : 'refused'] += 1
+/** In the metrics, a rejection counts only for the limits that have caused it. */
+function tally(
+  limits: readonly Pick<LimiterInternals, 'node' | 'counts' | 'labels'>[],
+  allowed: boolean,
+  isFinal: boolean,
+  left?: readonly RateLeft[],
+): void {
+  limits.forEach(({ node, counts, labels }, index) => {
+    counts[allowed ? 'allowed' : 'refused'] += 1
+    if (allowed) node.observer.count('limiterAllowed', labels)
+    else if (isFinal && left?.[index]?.retryAfterMs !== 0)
+      node.observer.count('limiterRejected', labels)
+  })
 }
 
 function costOf(options: TakeOptions | undefined): number {

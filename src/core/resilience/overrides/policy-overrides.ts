@@ -34,7 +34,19 @@ export function offerPolicy(
   const circuits = executors.flatMap(({ circuit }) => circuit ?? [])
   let forced: ForcedCircuit | undefined
   let isOverridden = false
-  return offerTargets(node, target, {
+  const circuit = (): CircuitState | undefined =>
+    forced ?? worstFirst.find((state) => circuits.some((one) => one.state === state))
+  const refuseAll = rejectingExecutor(() =>
+    node.observer.count('policyRejected', { policy: name, rule: 'forcedOpen' }),
+  )
+  const withdrawGauges = node.observer.snapshot(`circuits/${name}`, () => {
+    const state = circuit()
+    if (state === undefined) return {}
+    const is = (other: CircuitState): number => Number(state === other)
+    const isForced = forced !== undefined
+    return { closed: is('closed'), halfOpen: is('half-open'), open: is('open'), isForced }
+  })
+  const withdrawTarget = offerTargets(node, target, {
     definitions: () => [definition],
     apply(overridesOf) {
       const overrides = overridesOf(definition)
@@ -43,20 +55,24 @@ export function offerPolicy(
       for (const [index, { options }] of components.entries())
         executors[index]?.adjust?.({ ...options, ...overrides?.options[index] } as never)
       forced = overrides?.circuit
-      for (const circuit of circuits) circuit.holdClosed(forced === 'closed')
+      for (const breaker of circuits) breaker.holdClosed(forced === 'closed')
       replace(forced === 'open' ? refuseAll : undefined)
     },
-    circuit: () =>
-      forced ?? worstFirst.find((state) => circuits.some((circuit) => circuit.state === state)),
+    circuit,
   })
+  return () => {
+    withdrawGauges()
+    withdrawTarget()
+  }
 }
 
 /** It stands outside all rules, so that a call is neither retried nor queued. */
-const refuseAll: Executor = {
+const rejectingExecutor = (onRejected: () => void): Executor => ({
   async execute() {
+    onRejected()
     const message = 'the circuit is open: a dynamic rule holds it open, so this call was not made'
     throw new HoldfastError('circuit-open', 'not-applied', message, {
       details: { retryAfterMs: 1_000 },
     })
   },
-}
+})

@@ -44,6 +44,7 @@ import { statementRunner } from '../../../core/sql/join/statement-runner.ts'
 import { requireOpenSender } from '../dispatch/open-sender.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
+import { readOutboxGauges } from './backlog.ts'
 import { toBatchStatement, toDatabaseStore } from './batch-database.ts'
 import { createDeadLetterMethods, type OutboxDeadLetter } from './dead-letters.ts'
 import {
@@ -231,6 +232,7 @@ export function createOutbox(
   let identity: StoredId | undefined
   let leases: RelayLeases | undefined
   let relaying: Promise<void> | undefined
+  let withdrawGauges: (() => void) | undefined
 
   const open = openOnce(async (): Promise<DatabaseStore> => {
     const database = await openStore()
@@ -266,6 +268,7 @@ export function createOutbox(
 
   async function close(reason: Error, drainMs: number): Promise<void> {
     wakes.stop()
+    withdrawGauges?.()
     // Another relay resends unfinished messages under the same ids.
     if (relaying !== undefined) await settledWithin(runtime.timers, drainMs, relaying)
     remote?.destination.abort(reason)
@@ -338,6 +341,11 @@ export function createOutbox(
       const store = await node.port('leases')
       const prefix = await readLeasePrefix(node, database, String(identity?.id))
       leases ??= createRelayLeases(node, store, name, prefix)
+      if (!lifecycle.signal.aborted) {
+        withdrawGauges ??= node.observer.snapshot(`outbox-backlogs/${name}`, () =>
+          readOutboxGauges(database, path, runtime.clock.wallMs()),
+        )
+      }
       relaying ??= relayLoop({
         node,
         name,

@@ -1,10 +1,12 @@
 /**
  * Elects one relay for each database. Nodes of one namespace can have different databases, and a relay reads only its own.
  */
+
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { LeaseStore } from '../../../core/ports/lease-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { type LeaseHolder, leaseHolder } from '../../../core/primitives/lease/lease-holder.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 
 export interface RelayLeases {
@@ -18,7 +20,7 @@ const ttlMs = 10_000
 
 /** A clone has the id of its original, but usually another name. A failover changes neither. @returns a short digest. */
 async function readDatabaseName(
-  { runtime }: HoldfastNode,
+  { runtime }: Pick<HoldfastNode, 'runtime'>,
   database: DatabaseStore,
 ): Promise<string> {
   // Processes can see one file under different paths.
@@ -30,11 +32,22 @@ async function readDatabaseName(
 
 /** What the leases of a database's relays start with. The name of the outbox follows. */
 export async function readLeasePrefix(
-  node: HoldfastNode,
+  node: Pick<HoldfastNode, 'runtime'>,
   database: DatabaseStore,
   databaseId: string,
 ): Promise<string> {
   return `outbox-relay/${databaseId}${await readDatabaseName(node, database)}/`
+}
+
+/** @returns `undefined` if no relay has ever started on this database. */
+export async function findLeasePrefix(
+  node: Pick<HoldfastNode, 'runtime'>,
+  database: DatabaseStore,
+): Promise<string | undefined> {
+  if (!(await hasTable(database, 'holdfast_database'))) return undefined
+  const text = 'SELECT id FROM holdfast_database WHERE one = 1'
+  const [row] = (await database.run({ text, values: [] })).rows
+  return row && readLeasePrefix(node, database, textOf(row.id))
 }
 
 export function createRelayLeases(

@@ -34,7 +34,6 @@ import { onAbort } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { listDeadLetters } from '../dispatch/dead-letter-page.ts'
 import { requireOpenSender } from '../dispatch/open-sender.ts'
-import { reportUndefinedNames } from '../dispatch/undefined-names.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
 import { remoteDestination } from '../outbox/remote-destination.ts'
 import {
@@ -48,7 +47,6 @@ import { requireKeyName } from '../webhook/destination-url.ts'
 import {
   checkBackKind,
   type HalfSender,
-  keyRoots,
   type SenderContext,
   watchedHalfMessages,
 } from './check-back.ts'
@@ -270,7 +268,6 @@ function createSender(
     runner.add(
       checkBackKind(checked, functionPrefix(name), settings ? halves : undefined, noFunctionReason),
     )
-    for (const root of keyRoots) reportUndefinedNames(node, runner, 'transactional-message', root)
     return { context, halves }
   }
 

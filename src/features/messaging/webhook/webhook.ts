@@ -44,7 +44,6 @@ import { parseMaybeAsync, type SchemaOption } from '../../../core/values/schema.
 import { requireVersioned } from '../../../core/values/versioned.ts'
 import { listDeadLetters } from '../dispatch/dead-letter-page.ts'
 import { requireOpenSender } from '../dispatch/open-sender.ts'
-import { reportUndefinedNames } from '../dispatch/undefined-names.ts'
 import { requireAwaited } from '../queue/payloads.ts'
 import { type PerReceiver, parseHeaders } from './credentials.ts'
 import { requireAllowed, requireKeyName, requireUrl, requireWebhookId } from './destination-url.ts'
@@ -222,7 +221,6 @@ function createWebhook(
   const runner = openOnce(async () => {
     const opened = await shared.runner()
     opened.add(kind)
-    reportUndefinedNames(node, opened, 'webhook', 'webhook/')
     return opened
   })
 

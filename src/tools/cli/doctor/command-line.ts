@@ -12,6 +12,7 @@ export const doctor: Command = command({
   notes:
     'A "bad" finding means that a guarantee does not hold, or that the server could not be checked, and gives exit code 1. ' +
     'Use the URL of your service, so that its pooler and privileges are checked too; one node of a Redis Cluster is enough. ' +
+    'It also lists due work that no process serves; for encrypted transactions and webhooks, set HOLDFAST_SECRETS. ' +
     'It changes nothing on a server and no existing file, and never prints a password. To time the disk of a folder, it writes a temporary file.',
   operands: [
     {
@@ -28,7 +29,7 @@ export const doctor: Command = command({
     ),
     engine: optional(
       text('FILE'),
-      'in place of TARGET: a module that exports a driver as "otherwise", for Sentinel or your own pool',
+      'in place of TARGET: a module that exports a driver as "otherwise", and others by port, for Sentinel, your own pool or several engines',
     ),
     schema: optional(text('NAME', 63), 'the Postgres schema of the tables'),
     namespace: withDefault(

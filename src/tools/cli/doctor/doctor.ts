@@ -69,9 +69,7 @@ async function checkTarget(request: DoctorRequest): Promise<Report> {
   if (schema !== undefined) {
     throw new InvalidArgumentError('--schema was given; expected it only with a URL of Postgres')
   }
-  if (engine !== undefined) {
-    return serverReport((await loadEngines({ file: undefined, engine })).otherwise as Driver<never>)
-  }
+  if (engine !== undefined) return moduleReport(engine, namespace)
   const path = resolve(file ?? target)
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats?.isFile()) return fileReport(path, everyPage)
@@ -83,6 +81,21 @@ async function checkTarget(request: DoctorRequest): Promise<Report> {
       ? `FOLDER is ${shown}; expected a folder or SQLite file that exists, or the URL of a server`
       : `the SQLite file is ${shown}; expected a file that exists`,
   )
+}
+
+/** Checks `otherwise`, and each other driver of the module that has checks. */
+async function moduleReport(engine: string, namespace: string): Promise<Report> {
+  const { otherwise, ...byPort } = await loadEngines({ file: undefined, engine })
+  const main = otherwise as Driver<never>
+  const findings = [...(await checkServer(main, namespace))]
+  const checked = new Set([main])
+  for (const [port, driver] of Object.entries<Driver<never>>(byPort)) {
+    if (checked.has(driver) || driver.examine === undefined) continue
+    checked.add(driver)
+    for (const finding of await checkServer(driver, namespace))
+      findings.push({ ...finding, text: `${port} on ${driver.name}: ${finding.text}` })
+  }
+  return { engine: main.name, findings }
 }
 
 function parseSqlitePath(target: string): string | undefined {

@@ -1,6 +1,7 @@
 /**
  * Findings about a server, which its driver supplies. No finding repeats the URL, which may hold a password.
  */
+
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { redact } from '../../../core/errors/redact.ts'
@@ -12,6 +13,7 @@ import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { schemeOf, serverDriver } from '../store/drivers.ts'
 import type { Finding } from './finding.ts'
 import { checkTablesOnServer } from './tables.ts'
+import { checkUnclaimedWork } from './unclaimed-work.ts'
 
 const timeoutMs = 60_000
 
@@ -54,6 +56,12 @@ export async function checkServer(
       const isOutdone = ({ verdict, subject }: Finding): boolean =>
         verdict === 'good' && more.some((other) => other.subject === subject)
       findings = [...findings.filter((finding) => !isOutdone(finding)), ...more]
+      const namespaces = async (): Promise<readonly string[]> => {
+        const stored = (await driver.namespaces?.({ runtime })) ?? []
+        // A database that has only outboxes lists none.
+        return stored.length === 0 && 'database' in driver.offers ? [namespace] : stored
+      }
+      findings.push(...(await checkUnclaimedWork(driver, runtime, namespaces, findings)))
     },
     (error: unknown) => {
       findings = [unreachable(redactPassword(errorMessage(error), url))]

@@ -1,6 +1,7 @@
 /**
  * Opens a SQL database without changing it, and runs the checks of Holdfast's tables.
  */
+
 import { accessSync, constants } from 'node:fs'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import type { ExamineContext } from '../../../core/ports/data/server-findings.ts'
@@ -12,9 +13,14 @@ import { hasWalResetBug, loadSqlite } from '../../../core/runtime/nodejs/sqlite/
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { toSqliteValue } from '../../../core/runtime/sqlite/sqlite.ts'
 import { numberPlaceholders } from '../../../core/runtime/text/sql-text.ts'
+import { sqlite } from '../../../drivers/sqlite/driver.ts'
+import { migrations } from '../../../drivers/sqlite/migrations.ts'
+import { listSqliteNamespaces } from '../store/sqlite-store.ts'
 import type { CheckedDatabase, Finding } from './finding.ts'
 import { checkFollowedTables } from './followed-tables.ts'
 import { checkMigrations } from './migrations.ts'
+import { checkUnclaimedWork } from './unclaimed-work.ts'
+import { readUserVersion } from './user-version.ts'
 
 const checks = {
   migrations: checkMigrations,
@@ -58,13 +64,17 @@ export async function checkTablesInFile(
   const file = loadSqlite().open(path)
   const runtime = nodeRuntime()
   try {
-    return await check(runtime, {
+    const findings = await check(runtime, {
       dialect: 'sqlite',
       run: async ({ text, values }) => ({
         rows: file.prepare(numberPlaceholders(text, '?')).run(values.map(toSqliteValue)).rows,
         changed: 0,
       }),
     })
+    // Opening any other file would upgrade it.
+    const isCurrent = readUserVersion(path) === migrations.length
+    const namespaces = async () => (isCurrent && listSqliteNamespaces(path)) || []
+    return [...findings, ...(await checkUnclaimedWork(sqlite(path), runtime, namespaces, findings))]
   } finally {
     file.close()
     await runtime.close()

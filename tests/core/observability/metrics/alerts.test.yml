@@ -164,3 +164,34 @@ tests:
           - { labels: '{alertname="HoldfastTransactionsUnchecked"}', value: 1 }
           - { labels: '{alertname="HoldfastBranchStillTried",name="stock"}', value: 1 }
           - { labels: '{alertname="HoldfastBranchStillPrepared"}', value: 1 }
+
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_outbox_oldest_seconds{outbox="events"}', values: 60x10 61x80 }
+      - { series: 'holdfast_outbox_messages{outbox="events",state="waiting"}', values: 9x90 }
+      - { series: 'holdfast_outbox_messages{outbox="events",state="dead"}', values: 0x10 1x80 }
+      - { series: 'holdfast_unclaimed_work{kind="job",name="deployed"}', values: _x6 3x3 stale }
+      - { series: 'holdfast_unclaimed_work{kind="job",name="renamed"}', values: _x11 3x80 }
+      - { series: holdfast_unclaimed_partial, values: 0x10 1x80 }
+      - { series: 'holdfast_circuit_state{policy="bank",state="open"}', values: 0x10 1x80 }
+      - { series: 'holdfast_policy_rejected_total{policy="bank",rule="circuitBreaker"}', values: 0x10 9+9x80 }
+      - { series: 'holdfast_circuit_state{policy="idle",state="half_open"}', values: 1x90 }
+      - { series: 'holdfast_circuit_state{policy="held",state="open"}', values: 1x90 }
+      - { series: 'holdfast_circuit_forced{policy="held"}', values: 1x90 }
+      - { series: 'holdfast_policy_rejected_total{policy="bank",rule="bulkhead"}', values: 0+1x10 60+60x80 }
+      - { series: 'holdfast_limiter_allowed_total{limiter="buying"}', values: 0+50x90 }
+      - { series: 'holdfast_limiter_rejected_total{limiter="buying"}', values: 0+5x10 100+100x80 }
+      - { series: holdfast_process_resident_bytes, values: 1x90 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
+      - eval_time: 70m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastOutboxAging"}', value: 1 }
+          - { labels: '{alertname="HoldfastOutboxDeadLetters"}', value: 1 }
+          - { labels: '{alertname="HoldfastWorkUnclaimed"}', value: 1 }
+          - { labels: '{alertname="HoldfastWorkUnchecked"}', value: 1 }
+          - { labels: '{alertname="HoldfastCircuitOpen"}', value: 1 }
+          - { labels: '{alertname="HoldfastCircuitForced"}', value: 1 }
+          - { labels: '{alertname="HoldfastPolicyRejecting"}', value: 1 }
+          - { labels: '{alertname="HoldfastLimiterRejecting"}', value: 1 }

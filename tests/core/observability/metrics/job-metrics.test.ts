@@ -1,8 +1,18 @@
-/** The values of the metrics that the alerting rules for jobs and schedules read. */
+/** The values of the metrics that the alerting rules for jobs, schedules, limiters and policies read. */
 import { Registry } from 'prom-client'
 import { expect, it } from 'vitest'
+import { dynamicRules } from '../../../../'
 import { job, schedules, workflow } from '../../../../src/api/jobs.ts'
 import { prometheus } from '../../../../src/api/observability.ts'
+import {
+  bulkhead,
+  circuitBreaker,
+  limiter,
+  policy,
+  takeAll,
+  timeout,
+  tokenBucket,
+} from '../../../../src/api/resilience.ts'
 import { testNode } from '../../../../src/api/testing.ts'
 
 function scraped() {
@@ -48,4 +58,51 @@ it('ME-4: reports a pause, the slots of live workers, and how late a schedule wa
   await Promise.all([worker.stop(), exporting.pause()])
   expect(await valueOfSeries('job_worker_concurrency{name="export"}')).toBeUndefined()
   expect(await valueOfSeries('job_paused{name="export"}')).toBe(1)
+})
+
+it('ME-4: counts what each limiter rejects, but not a call that only waits', async () => {
+  const { node, valueOfSeries } = scraped()
+  await using _ = node
+  const define = (name, count) =>
+    limiter(node, name, { rate: tokenBucket({ count, everyMs: 60_000 }), outage: 'refuse' })
+  const [buying, site] = [define('buying', 2), define('site', 100)]
+  await node.start()
+  for (let call = 0; call < 5; call += 1) await buying.take('ann')
+  await takeAll([
+    [buying, 'ann'],
+    [site, 'all'],
+  ])
+  await node.until(buying.wait('ann'))
+  await expect(buying.wait('ann', { waitMs: 10 })).rejects.toMatchObject({ code: 'limit-exceeded' })
+  expect(await valueOfSeries('limiter_allowed_total{limiter="buying"}')).toBe(3)
+  expect(await valueOfSeries('limiter_rejected_total{limiter="buying"}')).toBe(5)
+  expect(await valueOfSeries('limiter_rejected_total{limiter="site"}')).toBe(0)
+})
+
+it('ME-4: counts what each rule of a policy rejects, and reports its circuit', async () => {
+  const { node, valueOfSeries } = scraped()
+  await using _ = node
+  const bank = policy(node, 'bank', [
+    circuitBreaker({ failureShareMax: 0.5, callsMin: 1, openMs: 60_000 }),
+    bulkhead({ concurrency: 1 }),
+    timeout({ timeoutMs: 1_000 }),
+  ])
+  const rules = dynamicRules(node)
+  await node.start()
+  const rejected = (rule) => valueOfSeries(`policy_rejected_total{policy="bank",rule="${rule}"}`)
+  const call = () => bank.run(() => new Promise(() => {})).catch(() => {})
+  expect(await valueOfSeries('circuit_state{policy="bank",state="closed"}')).toBe(1)
+  expect(await rejected('circuitBreaker')).toBe(0)
+  await node.until(Promise.all([call(), call(), call()]))
+  await call()
+  expect([await rejected('bulkhead'), await rejected('circuitBreaker')]).toEqual([2, 1])
+  expect(await valueOfSeries('policy_timeouts_total{policy="bank"}')).toBe(1)
+  expect(await valueOfSeries('circuit_state{policy="bank",state="open"}')).toBe(1)
+  expect(await valueOfSeries('circuit_forced{policy="bank"}')).toBe(0)
+
+  await rules.set('policy/bank', { circuit: 'open' })
+  await node.advance(1_000)
+  await call()
+  expect(await rejected('forcedOpen')).toBe(1)
+  expect(await valueOfSeries('circuit_forced{policy="bank"}')).toBe(1)
 })

@@ -10,8 +10,9 @@ import { mariadb } from 'holdfast/drivers/mariadb'
 import { postgres } from 'holdfast/drivers/postgres'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { job, schedules, workflow } from 'holdfast/jobs'
-import { queue, topic } from 'holdfast/messaging'
+import { outbox, queue, topic } from 'holdfast/messaging'
 import { alert, prometheus } from 'holdfast/observability'
+import { circuitBreaker, limiter, policy, timeout, tokenBucket } from 'holdfast/resilience'
 import { client, procedure, serve, service } from 'holdfast/services'
 import {
   engineSuiteWith,
@@ -125,6 +126,15 @@ engineSuite('postgres', 'metrics on Postgres', () => {
     exporting.consume(() => Promise.reject(new Error('planted')), { attemptsMax: 2 })
     const refund = workflow(node, 'refund', {}, () => 1)
     await schedules(node, 'refunds', { to: refund }).set('often', { everyMs: 200 })
+    outbox(node, 'events')
+    const rate = tokenBucket({ count: 1, everyMs: 60_000 })
+    await limiter(node, 'buying', { rate, outage: 'allow' }).take('ann')
+    const guarded = policy(node, 'bank', [
+      circuitBreaker({ failureShareMax: 0.5, openMs: 60_000 }),
+      timeout({ timeoutMs: 1 }),
+    ])
+    await guarded.run(() => new Promise(() => {})).catch(() => {})
+    await job(node, 'renamed').begin(1)
     await node.start()
     await failing.begin(1)
     await exporting.run(1)

@@ -10,7 +10,6 @@ import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { outbox } from '../../../../src/features/messaging/outbox/outbox.ts'
 import { queue } from '../../../../src/features/messaging/queue/queue.ts'
 import { transactionalMessage } from '../../../../src/features/messaging/transactional-message/transactional-message.ts'
-import { webhook } from '../../../../src/features/messaging/webhook/webhook.ts'
 import { type NodeFixture, withNode } from '../../../../src/testing/with-node.ts'
 import { openHalfMessageSource } from '../../../../src/tools/console/work/half-messages/source.ts'
 import { userDatabase } from '../../../scenarios/user-database.sim.ts'
@@ -271,24 +270,6 @@ describe('after a deploy', () => {
       await node.start()
       await pass(70_000)
       expect(service.accepted).toEqual(['a'])
-    }),
-  )
-
-  it(
-    'messages of a name that is gone are reported once',
-    withService(async ({ node, another, define, service, events, pass }) => {
-      const options = { secrets: [`whsec_${'A'.repeat(32)}`], allow: ['127.0.0.1:8080'] }
-      const old = another()
-      service.behave = () => 'fails'
-      await define(old, 'checkBack', 'a').send('a', { id: 'x' })
-      await define(old, 'commit marker', 'b').send('a', { id: 'x' })
-      await webhook(old, 'c', options).send(1, { to: 'http://127.0.0.1:8080/', id: 'x' })
-      await old.stop()
-      define(node, 'checkBack', 'renamed')
-      webhook(node, 'renamed', options)
-      await node.start()
-      await pass(180_000)
-      expect(events.filter((name) => name === 'messagesUnclaimable')).toHaveLength(3)
     }),
   )
 })

@@ -21,6 +21,8 @@ export interface OpenDecision {
   readonly stored: Decision<never, never>
   readonly progress: Progress
   readonly attention: Attention | undefined
+  /** If it is due and no process works on its definition: for how long nothing has happened. */
+  readonly unownedMs?: number | undefined
 }
 
 export interface OpenDecisions {
@@ -83,10 +85,13 @@ function classify(family: WatchedFamily, listed: readonly Listed[], nowMs: numbe
   const served = new Set(running.map(({ definition }) => definition))
   const open = read.map(({ name, stored, progress, definition, ...times }): OpenDecision => {
     const isQueued = stored.owner === undefined && served.has(definition)
+    const isUnowned = isDue(times.dueInMs) && !progress.isParked && !served.has(definition)
+    const activeAtMs = Math.max(progress.activeAtMs, times.pausedUntilMs ?? 0)
     return {
       name,
       stored,
       progress,
+      unownedMs: isUnowned ? nowMs - activeAtMs : undefined,
       attention: attentionOf(progress, { ...times, isQueued }, nowMs),
     }
   })
