@@ -1,4 +1,4 @@
-/** The shared poll of MySQL and MariaDB. */
+/** The reads that MySQL and MariaDB save: the shared poll, and the claims of a cache. */
 import { expect, onTestFinished, test } from 'vitest'
 import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import { tellAll } from '../../../src/core/observability/observer.ts'
@@ -34,6 +34,21 @@ export function pollCases({ engine, open }: JobsOnServer): void {
     await other.jobs.add('a', [newJob('now')])
     expect(ids((await poll()).taken)).toEqual(['now'])
   })
+
+  test.each(['free', 'filled', 'held', 'filled-free', 'free-held', 'free-alsofree'])(
+    'a cache grants only the free keys of a batch: %s',
+    async (batch) => {
+      const keys = batch.split('-')
+      const { cache } = await openStores(batch)
+      const claim = (key: string) => cache.read('c', key, { ttlMs: 600_000, staleMs: 0 })
+      await cache.put('c', 'filled', 'value', 600_000)
+      await claim('held')
+      const answers = await Promise.all(keys.map(claim))
+      expect(answers.map(({ value, right }) => [value, right !== undefined])).toEqual(
+        keys.map((key) => [key === 'filled' ? 'value' : undefined, key.endsWith('free')]),
+      )
+    },
+  )
 
   test('reads only the registry entries of a watched prefix', async () => {
     const { registry, pool } = await openStores('prefixes')

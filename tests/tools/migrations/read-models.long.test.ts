@@ -112,7 +112,7 @@ for (const engine of sqlEngines) {
     if (isPostgres) return
     test('doctor finds a migration that was applied without --grant', async () => {
       const { sql, service, grantee } = await migratedDatabase()
-      await sql(`REVOKE EXECUTE ON PROCEDURE ${procedureName('holdfast_cache_claim')} FROM ${grantee};
+      await sql(`REVOKE EXECUTE ON PROCEDURE ${procedureName('holdfast_cache_write')} FROM ${grantee};
         REVOKE ALL ON holdfast_shard_row FROM ${grantee}`)
       const { of } = await report([service.url])
       expect(of('privileges').found).toBe('missing for shards/row-log')

@@ -46,19 +46,30 @@ const asked = (more = ''): string => `json_table(?, '$[*]' columns (
 const itsRow =
   'straight_join holdfast_cache c force index (primary) on c.space = k.in_space and c.name = k.in_name'
 const tokenColumn = `, in_token ${varchar(100)} path '$[2]'`
-const isFree = `token_ends <= ${nowMs} and ends <= ${nowMs} + k.stale_ms`
+
+/**
+ * An assignment sees those before it, so `token_ends` comes last. The reply has an insert id only if some key has a value or
+ * another loader. Otherwise the caller has won every lease, and need not read the rows.
+ */
+function claimStatement(rows: string, staleMs: string): string {
+  const isFree = `token_ends <= ${nowMs} and ends <= ${nowMs} + ${staleMs}`
+  return `insert into holdfast_cache (space, name, token, token_ends, row_ends) ${rows}
+on duplicate key update token = if(${isFree}, values(token), token),
+  row_ends = if(${isFree}, greatest(ends, values(row_ends)), row_ends),
+  ends = if(greatest(ends, token_ends) <= ${nowMs}, ends, ends + 0 * cast(last_insert_id(greatest(ends, token_ends)) as signed)),
+  token_ends = if(${isFree}, values(token_ends), token_ends)`
+}
+
 /** Each takes a JSON list of `[space, key, ...more]`. */
 const mariadbStatements = {
   read: `select k.n, c.value, c.ends - ${nowMs} as left_ms from ${asked()} ${itsRow}`,
   readClaims: `select k.n, c.value, c.ends - ${nowMs} as left_ms, c.token from ${asked()} ${itsRow}`,
   readTokens: `select k.n, c.token from ${asked()} ${itsRow}`,
-  // An assignment sees those before it, so `token_ends` comes last.
-  claim: `insert into holdfast_cache (space, name, token, token_ends, row_ends)
-select k.in_space, k.in_name, k.in_token, ${nowMs} + k.ttl_ms, ${nowMs} + k.ttl_ms
-from ${asked(`${tokenColumn}, ttl_ms bigint path '$[3]', stale_ms bigint path '$[4]'`)}
-on duplicate key update token = if(${isFree}, k.in_token, token),
-  row_ends = if(${isFree}, greatest(ends, ${nowMs} + k.ttl_ms), row_ends),
-  token_ends = if(${isFree}, ${nowMs} + k.ttl_ms, token_ends)`,
+  claim: claimStatement(
+    `select k.in_space, k.in_name, k.in_token, ${nowMs} + k.ttl_ms, ${nowMs} + k.ttl_ms
+from ${asked(`${tokenColumn}, ttl_ms bigint path '$[3]', stale_ms bigint path '$[4]'`)}`,
+    'k.stale_ms',
+  ),
   // It leaves a token that has ended, which shows afterwards which rows it has changed.
   fill: `update ${asked(`${tokenColumn}, body ${longText} path '$[3]', retain_ms bigint path '$[4]', receipt ${varchar(100)} path '$[5]'`)} ${itsRow}
 set c.value = k.body, c.ends = ${nowMs} + k.retain_ms, c.row_ends = ${nowMs} + k.retain_ms, c.token = k.receipt, c.token_ends = 0
@@ -68,6 +79,8 @@ where c.token = k.in_token`,
 const mysqlStatements = Object.fromEntries(
   Object.entries(mariadbStatements).map(([name, text]) => [name, withMysqlCollation(text)]),
 ) as typeof mariadbStatements
+/** Takes the space, the key, the token, `ttlMs` twice, and `staleMs` three times. */
+const claimOneStatement = claimStatement(`values (?, ?, ?, ${nowMs} + ?, ${nowMs} + ?)`, '?')
 const fillStatement = `update holdfast_cache set value = ?, ends = ${nowMs} + ?, row_ends = ${nowMs} + ?, token = null, token_ends = 0
 where space = ? and name = ? and token = ?`
 const changesStatement = `select s.place, c.changed from holdfast_cache_space s
@@ -150,12 +163,15 @@ export function mysqlCache(
     const header = await query(fillStatement, value, retainMs, retainMs, scope(space), key, token)
     return Object(header).affectedRows === 1
   }
+  function claimOne({ space, key, ttlMs, staleMs }: ClaimRequest, token: string) {
+    const times = [ttlMs, ttlMs, staleMs, staleMs, staleMs]
+    return query(claimOneStatement, scope(space), key, token, ...times)
+  }
   async function claimRows(claims: readonly ClaimRequest[], token: string) {
-    if (claims.length === 1) {
-      const { space, key, ttlMs, staleMs } = claims[0] as ClaimRequest
-      return call('holdfast_cache_claim', scope(space), key, token, ttlMs, staleMs)
-    }
-    await forKeys('claim', claims, ({ ttlMs, staleMs }) => [token, ttlMs, staleMs])
+    const header = await (claims.length === 1
+      ? claimOne(claims[0] as ClaimRequest, token)
+      : forKeys('claim', claims, ({ ttlMs, staleMs }) => [token, ttlMs, staleMs]))
+    if (Object(header).insertId === 0) return claims.map((): Row => ({ token }))
     return rowsOf('readClaims', claims).catch(afterWrite)
   }
 

@@ -34,7 +34,7 @@ onBothServers('jobs', (server) => {
   })
   describe('a transaction', () => transactionCases(server))
   describe('the lease of a large job', () => leaseCases(server))
-  describe('the shared poll', () => pollCases(server))
+  describe('saved reads', () => pollCases(server))
 })
 
 function setCases({ engine, open, connect }: JobsOnServer): void {
