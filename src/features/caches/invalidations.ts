@@ -4,6 +4,7 @@
  */
 
 import { ConfigurationError, outcomeOf } from '../../core/errors/errors.ts'
+import { untilNextPollMs } from '../../core/options/slow-poll.ts'
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
 import type {
   Joined,
@@ -39,6 +40,7 @@ import {
 import type { CacheContext, Timestamp } from './context.ts'
 import { tagPrefix } from './entries/keys.ts'
 import { findEnded } from './invalidation/ended-transactions.ts'
+import { hasRows } from './invalidation/outbox-polls.ts'
 import { callId, type Pending } from './invalidation/pending.ts'
 import type { Remove } from './invalidation/removal.ts'
 
@@ -134,13 +136,18 @@ export function createInvalidations(
     if (ended.length > 0) await relay(database)
     for (const { id } of ended) pending.settle(id)
   }
+  async function poll(database: DatabaseStore): Promise<void> {
+    const isIdle = pending.calls.size === 0
+    if (isIdle && !(await relaying.track(hasRows(timers, database, path)))) return
+    await relay(database)
+    await settleEnded(database)
+  }
   async function runRelay(database: DatabaseStore): Promise<void> {
     while (!stopped.aborted) {
       wakes.clear()
-      await relay(database)
-        .then(() => settleEnded(database))
-        .catch(() => {}) // `relaying` reports it
-      const timeoutMs = pending.calls.size > 0 ? pendingMs : idleMs
+      await poll(database).catch(() => {}) // `relaying` reports it
+      const timeoutMs =
+        pending.calls.size > 0 ? pendingMs : Math.ceil(untilNextPollMs(clock.monotonicMs(), idleMs))
       await wakes.wait({ timeoutMs, signal: stopped, background: true })
     }
     commits.stop()

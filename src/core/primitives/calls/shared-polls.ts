@@ -21,10 +21,11 @@ export function alignedDelayMs(nowMs: number, delayMs: number): number {
 export function createPollBatcher<Request, Response>(
   timers: Timers,
   send: SendBatch<Request, Response>,
+  sizeMax: number = 10_000,
 ): (request: Request) => Promise<Response> {
   return createBatcher({
     defer: (flush) => void timers.schedule(windowMs, flush),
-    sizeMax: 10_000,
+    sizeMax,
     inFlightMax: Number.POSITIVE_INFINITY,
     send,
   })
