@@ -4,7 +4,6 @@
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
 import { createBatcher } from '../../core/primitives/calls/batcher.ts'
 import { textOf } from '../../core/sql/join/runner.ts'
-import { lastBatchSql, lastSeqSql } from './change-log.ts'
 import type { FollowedTable } from './triggers/install.ts'
 
 export interface FollowerRow {
@@ -27,15 +26,17 @@ interface FollowerKey {
 
 export type ReadFollowerRow = (key: FollowerKey) => Promise<FollowerRow | undefined>
 
+/** Unless a correlated subquery is ordered by the whole index, MySQL sorts all rows of the feed. */
+const lastOf = (table: string, column: string): string =>
+  `(SELECT ${column} FROM ${table} WHERE feed = f.feed ORDER BY feed DESC, ${column} DESC LIMIT 1)`
+
 const readers = new WeakMap<DatabaseStore, ReadFollowerRow>()
 
 export function followerRows({ node, database, queries }: FollowedTable): ReadFollowerRow {
-  const ofFeed = (sql: string): string => sql.replace('?', 'f.feed')
-
   async function send(keys: readonly FollowerKey[]): Promise<(FollowerRow | undefined)[]> {
     const feeds = [...new Set(keys.map(({ feed }) => feed))]
     const rows = await queries.read(
-      `SELECT feed, name, batch, holder, ${queries.time} - at AS age, ${ofFeed(lastBatchSql)} AS head, ${ofFeed(lastSeqSql)} AS waiting
+      `SELECT feed, name, batch, holder, ${queries.time} - at AS age, ${lastOf('holdfast_change_log', 'batch')} AS head, ${lastOf('holdfast_change', 'seq')} AS waiting
       FROM holdfast_change_follower f WHERE feed IN (${feeds.map(() => '?')})`,
       queries.ago(0),
       ...feeds,
