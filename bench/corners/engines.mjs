@@ -135,7 +135,9 @@ export const engines = {
   MySQL: mysqlFamily('mysql', mysqlServer),
   MariaDB: mysqlFamily('mariadb', mariadbServer),
   async Redis(load) {
-    const server = await redisServer({ appendfsync: 'everysec' })
+    // A rewrite of the append-only file would fall into one slice and not into the next.
+    const settings = { 'auto-aof-rewrite-percentage': '0' }
+    const server = await redisServer({ appendfsync: 'everysec', settings })
     const client = new Redis(server.url)
     const set = (target, key, value) => target.set(key, JSON.stringify(value), 'PX', 60_000)
     const { redis } = await load('drivers/redis')

@@ -2,6 +2,7 @@
  * The workloads of `run.mjs`. `open({ node, api, value, transact })` returns one call of the feature, which gets a new key each time.
  * `bare` lists the plain statements that would do its job without the guarantees. A call covers `keys` keys, by default one.
  */
+import { createHash } from 'node:crypto'
 import { Hono } from 'hono'
 import { untilHandled } from '../cost/workloads.mjs'
 
@@ -191,7 +192,7 @@ export const workloads = {
     },
   },
   idempotency: {
-    bare: 'increment increment',
+    bare: 'digest increment increment',
     hasValue: true,
     open({ node, api, value }) {
       const charges = api.idempotency(node, 'charges', { ttlMs })
@@ -224,6 +225,7 @@ export async function bareSteps({ bare, transact }, value) {
     write: (keys) => bare.writeAll(keys, value),
     increment: ([key]) => bare.increment(`total-${key}`),
     remove: ([key]) => bare.remove(key),
+    digest: () => createHash('sha256').update(JSON.stringify(value)).digest(),
     transaction: () => transact(nothing),
     route: ([key]) => request(key),
   }
