@@ -164,6 +164,8 @@ it('pauses a consumer, drains a service, makes a leader resign and evicts a hold
   await confirm('Resume', page.getByRole('region', { name: 'Consumers' }))
   await go('processes/stock-1')
   await confirm('Drain')
+  await go('overview')
+  await finding('stock-1 is drained from stock').getByRole('link').click()
   await confirm('Put back')
   await go('locks')
   for (const [verb, name] of [
@@ -175,6 +177,33 @@ it('pauses a consumer, drains a service, makes a leader resign and evicts a hold
     await confirm(verb, row)
     await row.locator('.mono', { hasText: /\d/, hasNotText: token }).waitFor()
   }
+})
+
+it('a circuit that is forced open shows on its service', async () => {
+  const change = (route: string, data: object) =>
+    page.request.post(`${origin}/admin/holdfast?api=work/${route}`, {
+      data: { target: 'policy/orders', ...data },
+    })
+  await change('set-rule', { values: { circuit: 'open' } })
+  await go('services')
+  await page.locator('[data-row=web]').getByText('circuit orders forced open').waitFor()
+  await picture('forced')
+  await change('unset-rule', {})
+})
+
+it('a trace says that spans are missing while one of its processes is paused', async () => {
+  await go('traces?q=stock/work&order=newest')
+  await page
+    .locator('[data-trace]', { hasNotText: /runs|error|missing/ })
+    .getByRole('link')
+    .first()
+    .click()
+  await see('Where the time went')
+  store.signal('stock-1', 'SIGSTOP')
+  await see('No answer from stock-1')
+  await see('so it is unknown where the time went')
+  await picture('trace-with-gaps')
+  store.signal('stock-1', 'SIGCONT')
 })
 
 it('a paused process keeps its last values, and a killed one counts a restart', async () => {

@@ -60,17 +60,19 @@ it('is calm at first, and lists only the pages in use', async () => {
   await see('Nothing needs you now.')
   await expect
     .poll(menu)
-    .toEqual(['overview', 'jobs', 'workers', 'processes', 'actions', 'settings'])
+    .toEqual(['overview', 'jobs', 'workflows', 'workers', 'processes', 'actions', 'settings'])
   await exporting.beginAll(
     Array.from({ length: 12 }, (_, at) => ({ input: at, id: `export-${at}` })),
   )
   const errors = ['mailbox full', 'mailbox full', 'unknown recipient']
-  await job(app, 'send-mail').beginAll(errors.map((error) => ({ input: { error } })))
+  await job(app, 'send-mail').beginAll(
+    errors.map((error, at) => ({ input: { error }, id: `mail-${at}` })),
+  )
 })
 
 it('shows who works on what', async () => {
   await go('workers')
-  await see('2 live workers, 5 in flight')
+  await see('3 live workers, 5 in flight')
   await see('v42')
   await picture('workers')
   await follow('worker-1')
@@ -85,6 +87,8 @@ it('shows who works on what', async () => {
 })
 
 it('reports the expired leases and the missing worker after a crash', async () => {
+  worker.send('begin runs')
+  await page.locator('nav [data-page=workflows] b').waitFor()
   worker.kill('SIGKILL')
   await see('The next worker of this name takes it over.')
   await picture()
@@ -96,6 +100,22 @@ it('reports the expired leases and the missing worker after a crash', async () =
   await follow('5 expired leases in export')
   await see('The lease has expired')
   expect(open.complaints).toEqual([])
+})
+
+it('links a workflow without a worker to its stuck runs, and not to the failed ones', async () => {
+  await go('overview')
+  await follow('ship has no worker')
+  await page.getByRole('link', { name: 'stuck', exact: true }).waitFor()
+})
+
+it('drops the finding about failed jobs when their retries have completed', async () => {
+  await go('overview')
+  const finding = page.locator('[data-finding*="send-mail"]')
+  await finding.waitFor()
+  const mails = job(app, 'send-mail')
+  mails.consume(() => {})
+  for (const id of ['mail-0', 'mail-1', 'mail-2']) await mails.retry(id)
+  await finding.waitFor({ state: 'detached' })
 })
 
 it('opens a page that the menu does not list', async () => {
@@ -129,6 +149,7 @@ it('shows the locks and leaders of a process that is not inspectable, and evicts
   await page.getByRole('checkbox').check()
   await see('outbox/orders')
   await row.getByRole('button', { name: 'Take away' }).click()
+  await page.getByRole('dialog').waitFor()
   await page.keyboard.press('Enter')
   await page.getByText(/was taken from/).waitFor()
   await waiting

@@ -3,7 +3,7 @@
 import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serve as listen } from '@hono/node-server'
-import { holdfast, refuse } from 'holdfast'
+import { dynamicRules, holdfast, refuse } from 'holdfast'
 import { dashboard, inspectable } from 'holdfast/console'
 import { configuration, election, lock } from 'holdfast/coordination'
 import { sqlite } from 'holdfast/drivers/sqlite'
@@ -45,6 +45,7 @@ async function web() {
     outage: 'allow',
   })
   const guarded = policy(node, 'orders', [circuitBreaker({ failureShareMax: 0.9, openMs: 500 })])
+  dynamicRules(node)
   const visits = topic(node, 'visits')
   visits.group('statistics').consume(() => {}, { concurrency: 1 })
   const checkOut = () => Promise.allSettled([limit.take('ann'), visits.send(1), guarded.run(work)])
