@@ -260,9 +260,14 @@ export interface QueueInspection {
    * in publish order, and a parked key gets its letters back from the one that parked it, or from an older one among the
    * `ids`. It is safe to retry, because each dead letter is moved once.
    * @param ids 1 to 1_000 message ids, or `all` for the current dead letters. If two share an id, both are moved.
+   * @param positions with `ids`: only the letters at these positions. One that was redriven and has died again has a new position.
    * @returns how many were moved.
    */
-  redrive(queue: string, ids: readonly string[] | 'all'): Promise<number>
+  redrive(
+    queue: string,
+    ids: readonly string[] | 'all',
+    positions?: readonly string[],
+  ): Promise<number>
 }
 
 export interface DeadLetter {

@@ -5,7 +5,7 @@
 import { OutcomeUnknownError } from '../../core/errors/errors.ts'
 import { topicSubscribers } from '../../core/runtime/notifier.ts'
 import type { ClosableQueueStore } from '../shared/pull-consumer/pull-consumers.ts'
-import type { ListedRow } from '../shared/queue-admin/rows.ts'
+import { type ListedRow, positionList } from '../shared/queue-admin/rows.ts'
 import {
   type DeadLetterRow,
   idsPurgedPerPublish,
@@ -57,10 +57,21 @@ export function mysqlQueues(
     await connection.call('holdfast_queue_verify', [id, name])
     return id
   }
-  async function redrive(queue: SqlQueue, ids: string | null, last: string): Promise<number> {
+  async function redrive(
+    queue: SqlQueue,
+    ids: string | null,
+    last: string,
+    positions?: readonly string[],
+  ): Promise<number> {
     const id = await verifyId(queue)
     const row = await connection.sized([`dead letters ${id}`], (bytes) =>
-      callForRow<{ moved: number }>('holdfast_queue_redrive', [id, ids, last, bytes]),
+      callForRow<{ moved: number }>('holdfast_queue_redrive', [
+        id,
+        ids,
+        positionList(positions),
+        last,
+        bytes,
+      ]),
     )
     return row.moved
   }
@@ -141,10 +152,10 @@ export function mysqlQueues(
       ])
       return row?.last ?? '0'
     },
-    async redrive(queue, ids) {
+    async redrive(queue, ids, positions) {
       let total = 0
       for (let moved = -1; moved !== 0; total += moved) {
-        moved = await redrive(queue, JSON.stringify(ids), positionMax)
+        moved = await redrive(queue, JSON.stringify(ids), positionMax, positions)
       }
       return total
     },
@@ -163,8 +174,13 @@ export function mysqlQueues(
       await connection.call('holdfast_queue_pause', [await verifyId(queue), Number(isPaused)])
       notify(queue.name)
     },
-    async discard(queue, ids, position) {
-      const values = [await verifyId(queue), ids && JSON.stringify(ids), position]
+    async discard(queue, ids, position, positions) {
+      const values = [
+        await verifyId(queue),
+        ids && JSON.stringify(ids),
+        positionList(positions),
+        position,
+      ]
       for (let total = 0; ; ) {
         const { gone, more } = await connection
           .sized([`dead letters ${queue.id}`], (bytes) =>

@@ -57,9 +57,11 @@ const statements = {
   pause: withQueueCheck(pauseStatement),
   resume: withQueueCheck(resumeStatement),
   discardOldest: withQueueCheck(discardOldestStatement),
-  discard: withQueueCheck('select holdfast_queue_discard($1::int, $2::text[]) as deleted'),
+  discard: withQueueCheck(
+    'select holdfast_queue_discard($1::int, $2::text[], $3::bigint[]) as deleted',
+  ),
   redrive: withQueueCheck(
-    'select holdfast_queue_redrive($1::int, $2::text[], $3::bigint) as moved',
+    'select holdfast_queue_redrive($1::int, $2::text[], $3::bigint, $4::bigint[]) as moved',
   ),
 }
 
@@ -91,8 +93,9 @@ export function postgresQueues(
     queue: SqlQueue,
     ids: readonly string[] | null,
     last: string,
+    positions: readonly string[] | null = null,
   ): Promise<number> {
-    const [row] = await query<{ moved: number }>(statements.redrive, queue, ids, last)
+    const [row] = await query<{ moved: number }>(statements.redrive, queue, ids, last, positions)
     return row?.moved ?? 0
   }
 
@@ -138,7 +141,7 @@ export function postgresQueues(
       const [row] = await query<{ last: string }>(statements.lastPosition, queue)
       return row?.last ?? '0'
     },
-    redrive: (queue, ids) => redrive(queue, ids, '0'),
+    redrive: (queue, ids, positions) => redrive(queue, ids, '0', positions),
     redriveUpTo: (queue, position) => redrive(queue, null, position),
     async names(after, before) {
       const rows = await connection.query<{ name: string }>(namesStatement, [after, before])
@@ -156,9 +159,9 @@ export function postgresQueues(
     find: (name, id) => connection.query<ListedRow>(findStatement, [name, id]),
     isPaused: async (name) => (await connection.query(isPausedStatement, [name])).length > 0,
     pause: (queue, isPaused) => query(isPaused ? statements.pause : statements.resume, queue),
-    async discard(queue, ids, position) {
+    async discard(queue, ids, position, positions) {
       const [row] = ids
-        ? await query<{ deleted: number }>(statements.discard, queue, ids)
+        ? await query<{ deleted: number }>(statements.discard, queue, ids, positions ?? null)
         : await query<{ deleted: number }>(statements.discardOldest, queue, position)
       return row?.deleted ?? 0
     },

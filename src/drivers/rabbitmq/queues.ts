@@ -178,9 +178,9 @@ export function rabbitmqQueues(
         requirePage(page)
         return hold.during(getQueue(name).letters.list(page.after, page.limit))
       },
-      async redrive(name, ids) {
-        requireRedrive(ids)
-        return hold.during(getQueue(name).letters.redrive(ids))
+      async redrive(name, ids, positions) {
+        requireRedrive(ids, positions)
+        return hold.during(getQueue(name).letters.redrive(ids, positions))
       },
     },
     async close() {

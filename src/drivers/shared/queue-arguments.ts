@@ -21,6 +21,7 @@ const bodyLengthMax = 262_144
 const headersMax = 32
 const headersLengthMax = 8_192
 const ttlMsMax = 86_400_000
+const positionPattern = /^\d{1,20}$/
 
 export const queueDefaults: QueueSettings = { lengthMax: 1_000_000, retainMs: 600_000 }
 
@@ -90,12 +91,20 @@ export function requireSupport(feature: string, support: Support): void {
 
 export function requirePage(page: { readonly after?: string; readonly limit: number }): void {
   requireInteger('limit', page.limit, 1, 1_000)
-  if (page.after === undefined || /^\d{1,20}$/.test(page.after)) return
+  if (page.after === undefined || positionPattern.test(page.after)) return
   throw new InvalidArgumentError('after is not the position of a dead letter')
 }
 
-export function requireRedrive(ids: readonly string[] | 'all'): void {
+export function requireRedrive(
+  ids: readonly string[] | 'all',
+  positions?: readonly string[],
+): void {
+  if (ids === 'all' && positions !== undefined)
+    throw new InvalidArgumentError("positions were given with 'all'; expected a list of ids")
   if (ids === 'all') return
+  if (positions !== undefined) requireInteger('number of positions', positions.length, 1, 1_000)
+  if (positions?.some((position) => !positionPattern.test(position)))
+    throw new InvalidArgumentError('one of the positions is not that of a dead letter')
   requireInteger('number of ids', ids.length, 1, 1_000)
   for (const id of ids) requireId(id)
 }

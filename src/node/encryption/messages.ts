@@ -173,7 +173,7 @@ export function encryptedQueues(
             message: cipher.decrypt(baseQueueName(queue), letter.message),
             reason: decryptReason(queue, letter.reason),
           })),
-        redrive: (queue, ids) => inspection.redrive(queue, ids),
+        redrive: (queue, ids, positions) => inspection.redrive(queue, ids, positions),
       },
     }),
   }

@@ -91,9 +91,9 @@ export function remoteQueues(
         requirePage(page)
         return link.call<readonly DeadLetter[]>('queues.deadLetters', queue, page)
       },
-      async redrive(queue, ids) {
-        requireRedrive(ids)
-        return link.call<number>('queues.redrive', queue, ids)
+      async redrive(queue, ids, positions) {
+        requireRedrive(ids, positions)
+        return link.call<number>('queues.redrive', queue, ids, ...(positions ? [positions] : []))
       },
     },
     close: pullConsumers.close,

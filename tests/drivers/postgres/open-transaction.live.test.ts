@@ -212,7 +212,9 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'an open transaction
     await pause.query('commit')
     await advance(async () => expect(await run()).toEqual([]))
     await sql.query(
-      installed(`select holdfast_queue_leave(-1), holdfast_queue_redrive(${id}, '{redriven}', 0)`),
+      installed(
+        `select holdfast_queue_leave(-1), holdfast_queue_redrive(${id}, '{redriven}', 0, null)`,
+      ),
     )
     await open.query('commit')
     await locker.query('commit')

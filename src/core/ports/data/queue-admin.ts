@@ -21,9 +21,14 @@ export interface QueueAdmin {
    * Deletes dead letters. If the letter that parked a key is among the `ids`, the messages behind it return to the queue.
    * Safe to repeat.
    * @param ids 1 to 1_000, or `all` for those that are dead now.
+   * @param positions with `ids`: only the letters at these positions.
    * @returns how many were deleted.
    */
-  discard(queue: string, ids: readonly string[] | 'all'): Promise<number>
+  discard(
+    queue: string,
+    ids: readonly string[] | 'all',
+    positions?: readonly string[],
+  ): Promise<number>
 
   /**
    * Stops or resumes deliveries to all consumers, also those that start later. Publishing and settling continue.
@@ -66,4 +71,6 @@ export interface ListedMessage {
   /** Set for a dead letter. */
   readonly diedAtMs?: number
   readonly reason?: string
+  /** Set for a dead letter: its `position` in `QueueInspection`. */
+  readonly position?: string
 }

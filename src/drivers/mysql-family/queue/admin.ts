@@ -53,5 +53,5 @@ export const listStatements: Readonly<Record<Segment, string>> = {
     and m.since div 1000 between ? and ? order by m.position desc limit ?`,
 }
 
-export const findStatement: string = `${select('0', 'holdfast_queue_id')} and m.id = ?
+export const findStatement: string = `${select('coalesce(m.position, 0)', 'holdfast_queue_id')} and m.id = ?
   order by m.row_id limit ${matchesMax}`

@@ -761,6 +761,7 @@ end
 create procedure if not exists holdfast_queue_redrive(
   in_queue int,
   in_ids longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_positions text,
   in_up_to bigint,
   in_bytes bigint
 ) modifies sql data sql security invoker
@@ -783,6 +784,7 @@ begin
       select row_id, lane
       from holdfast_queue_message
       where queue = in_queue and state = 'd' and position <= in_up_to
+        and (in_positions is null or find_in_set(position, in_positions))
         and (
           in_ids is null
           or id in (
@@ -843,6 +845,7 @@ end
 create procedure if not exists holdfast_queue_discard(
   in_queue int,
   in_ids longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_positions text,
   in_up_to bigint,
   in_bytes bigint
 ) modifies sql data sql security invoker
@@ -866,6 +869,7 @@ begin
       ) as ids
       straight_join holdfast_queue_message m force index (holdfast_queue_id)
         on m.queue = in_queue and m.id = ids.i and m.state = 'd'
+      where in_positions is null or find_in_set(m.position, in_positions)
       order by m.position desc;
     open letter_cursor;
     letter_loop: loop

@@ -10,6 +10,8 @@ import { decodeEnvelope } from '../envelope.ts'
 import type { NatsStreams, Stream, StreamMessage } from '../streams.ts'
 import type { QueueStreams } from './queue-streams.ts'
 
+const positionOf = ({ sequence }: StreamMessage): string => String(sequence).padStart(20, '0')
+
 export function deadLetterInspection(
   streams: NatsStreams,
   getStreams: (queue: string) => QueueStreams,
@@ -32,20 +34,21 @@ export function deadLetterInspection(
       const result: DeadLetter[] = []
       for await (const letter of letters(dead, Number(page.after ?? 0))) {
         const { message, reason = '', attempts } = decodeEnvelope(letter)
-        const position = String(letter.sequence).padStart(20, '0')
+        const position = positionOf(letter)
         result.push({ position, message, reason, attempts, diedAtMs: letter.storedAtMs })
         if (result.length === page.limit) break
       }
       return result
     },
-    async redrive(queue, ids) {
+    async redrive(queue, ids, positions) {
       const { dead, ready, put } = getStreams(queue)
-      requireRedrive(ids)
+      requireRedrive(ids, positions)
       let moved = 0
       try {
         for await (const letter of letters(dead, 0)) {
           const { message, publishedAtMs, pairs } = decodeEnvelope(letter)
           if (ids !== 'all' && !ids.includes(message.id)) continue
+          if (positions?.includes(positionOf(letter)) === false) continue
           await put(ready, { message, publishedAtMs, pairs, attempts: 0 })
           moved += 1
           await streams.remove(dead, letter.sequence)

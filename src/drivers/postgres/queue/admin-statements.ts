@@ -83,7 +83,7 @@ const withId = (condition: string): string => `(select w.row_id from holdfast_qu
   where w.queue = ${queueIdByName} and w.id = $2::text and ${condition} limit ${matchesMax})`
 
 export const findStatement: string = `
-select ${columns('0')} from holdfast_queue_message m where m.row_id = any(array(
+select ${columns('coalesce(m.position, 0)')} from holdfast_queue_message m where m.row_id = any(array(
   ${withId(`w.state = 'd'`)} union all ${withId(`w.state in ('r', 'l', 'b')`)} union all
   ${withId(`w.state = 'f' and w.consumer = any(array(select c.id from holdfast_queue_consumer c where c.queue = ${queueIdByName}))`)}))
 order by m.row_id limit ${matchesMax}`

@@ -645,7 +645,8 @@ end $cancel$
 -- Requeues the dead letters with these `ids`, or without them up to 500 whose position is at most `up_to`. A parked key
 -- gets its letters back from the one that parked it, which is its newest with an attempt, or from an older one that is
 -- chosen. Returns how many were moved.
-create or replace function holdfast_queue_redrive(in_queue int, ids text[], up_to bigint) returns int
+create or replace function holdfast_queue_redrive(in_queue int, ids text[], up_to bigint, positions bigint[])
+returns int
 language plpgsql set enable_seqscan = off set jit = off as $redrive$
 declare
   chosen bigint[];
@@ -665,6 +666,7 @@ begin
     chosen := array(
       select m.row_id from holdfast_queue_message m
       where m.queue = in_queue and m.state = 'd' and m.id = any(ids)
+        and (positions is null or m.position = any(positions))
       for update
     );
   end if;
@@ -704,7 +706,7 @@ end $redrive$
 
 -- Deletes the dead letters with these `ids`, and frees the ids. A key continues if the letter that parked it is among
 -- them. Returns how many were deleted.
-create or replace function holdfast_queue_discard(in_queue int, ids text[]) returns int
+create or replace function holdfast_queue_discard(in_queue int, ids text[], positions bigint[]) returns int
 language plpgsql set enable_seqscan = off set jit = off as $discard$
 declare
   gone record;
@@ -713,6 +715,7 @@ begin
   for gone in
     with deleted as (
       delete from holdfast_queue_message m where m.queue = in_queue and m.state = 'd' and m.id = any(ids)
+        and (positions is null or m.position = any(positions))
       returning m.id, m.key, m.position, m.attempts
     ), freed as (
       delete from holdfast_queue_seen s where s.queue = in_queue and s.id = any(array(select d.id from deleted d))

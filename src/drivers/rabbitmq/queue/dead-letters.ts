@@ -14,7 +14,7 @@ import { publishToRoute } from './publish-to-route.ts'
 
 export interface DeadLetters {
   list(after: string | undefined, limit: number): Promise<readonly DeadLetter[]>
-  redrive(ids: readonly string[] | 'all'): Promise<number>
+  redrive(ids: readonly string[] | 'all', positions?: readonly string[]): Promise<number>
 }
 
 interface Listing {
@@ -90,13 +90,17 @@ export function createDeadLetters(broker: Broker, queue: OpenedQueue): DeadLette
     return page
   }
 
-  async function redrive(ids: ReadonlySet<string> | undefined): Promise<number> {
+  async function redrive(
+    ids: ReadonlySet<string> | undefined,
+    positions: readonly string[] | undefined,
+  ): Promise<number> {
     const ready = queue.topology.consumed()
     const options = { countMax: Number.POSITIVE_INFINITY, writes: true }
     let moved = 0
     clearCache()
-    await scanDeadLetters(broker, queue, options, async ({ message, received }) => {
-      if (ids?.has(message.id) === false || (await queue.depth.isFull())) return false
+    await scanDeadLetters(broker, queue, options, async ({ message, position, received }) => {
+      if (ids?.has(message.id) === false || positions?.includes(position) === false) return false
+      if (await queue.depth.isFull()) return false
       const stored = await publishToRoute(broker, ready, redrivenCopy(received, clock.wallMs()))
       if (stored === 'full') return false
       await stored.lasting
@@ -112,6 +116,7 @@ export function createDeadLetters(broker: Broker, queue: OpenedQueue): DeadLette
 
   return {
     list: (after, limit) => serialize(() => list(after ?? '', limit)),
-    redrive: (ids) => serialize(() => redrive(ids === 'all' ? undefined : new Set(ids))),
+    redrive: (ids, positions) =>
+      serialize(() => redrive(ids === 'all' ? undefined : new Set(ids), positions)),
   }
 }

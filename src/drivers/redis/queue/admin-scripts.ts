@@ -6,14 +6,15 @@ import { matchesMax } from '../../shared/queue-admin/admin.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 import { prelude } from './scripts.ts'
 
-/** A row holds the segment, message and attempts, and then the due time or, for a dead letter, "time:reason". */
+/** A row holds the segment, message and attempts, and then the due time or, for a dead letter, "time:reason" and its position. */
 const readPrelude = `${prelude}
 local rows = {}
 local function add(segment, token)
   local entry, mark = call('HGET', MESSAGES, token), call('HGET', MARKS, token)
   local isHeld = segment == 'in-flight' or segment == 'abandoned'
   local detail = segment == 'dead' and call('HGET', LETTERS, token) or string.format('%d', sinceOf(token, mark))
-  rows[#rows + 1] = { segment, entry, attemptsOf(mark) + (isHeld and 1 or 0), detail }
+  rows[#rows + 1] = { segment, entry, attemptsOf(mark) + (isHeld and 1 or 0), detail,
+    segment == 'dead' and call('ZSCORE', DEAD, token) or '' }
   return #entry
 end
 local function held(segment)
@@ -122,6 +123,18 @@ end`
 
 const letters = `
 local function positionOf(token) return tonumber(call('ZSCORE', DEAD, token)) end
+-- The tokens of the letters that have one of the ids and, unless ARGV[2] is empty, one of the positions in it.
+local function selectedLetters()
+  local tokens, isWanted = {}, {}
+  for position in string.gmatch(ARGV[2], '%d+') do isWanted[tonumber(position)] = true end
+  for i = 3, #ARGV do
+    for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. ARGV[i], -1)) do
+      local token = tokenOf(member)
+      if ARGV[2] == '' or isWanted[positionOf(token)] then tokens[#tokens + 1] = token end
+    end
+  end
+  return tokens
+end
 local function isParked(key) return key ~= '' and (call('HGET', ORDER, key) or 'open') ~= 'open' end
 -- The letters of a key, and the position of the one that parked it: the newest with an attempt.
 local function lettersOf(key)
@@ -145,7 +158,7 @@ local function restore(token)
 end`
 
 /**
- * ARGV: `ids` and ids; or `all` and the last position, which is absent at first.
+ * ARGV: `ids`, a list of positions that may be empty, and distinct ids; or `all` and the last position, which is absent at first.
  * @returns how many were deleted, and the last position. With `all`, call it until it deletes none.
  */
 export const discardScript: string = allowOom(`${prelude}${oldestDead}${letters}
@@ -166,15 +179,13 @@ if ARGV[1] == 'all' then
   for _, token in ipairs(oldestDead(upTo)) do discard(token) end
 else
   local keys, heads = {}, {}
-  for i = 2, #ARGV do
-    for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. ARGV[i], -1)) do
-      local _, key = parts(call('HGET', MESSAGES, tokenOf(member)))
-      if not heads[key] and isParked(key) then
-        keys[#keys + 1] = key
-        heads[key] = select(2, lettersOf(key))
-      end
-      discard(tokenOf(member))
+  for _, token in ipairs(selectedLetters()) do
+    local _, key = parts(call('HGET', MESSAGES, token))
+    if not heads[key] and isParked(key) then
+      keys[#keys + 1] = key
+      heads[key] = select(2, lettersOf(key))
     end
+    discard(token)
   end
   for _, key in ipairs(keys) do
     local tokens, head = lettersOf(key)
@@ -196,7 +207,7 @@ if ARGV[1] == 'resume' and call('HDEL', ORDER, '') == 1 then wake() end
 return call('HGET', ORDER, '') and 1 or 0`)
 
 /**
- * ARGV: `ids` and ids; or `all` and the last position, which is absent at first.
+ * ARGV: `ids`, a list of positions that may be empty, and distinct ids; or `all` and the last position, which is absent at first.
  * @returns how many were moved, and the last position. With `all`, call it until it moves none.
  */
 export const redriveScript: string = `${prelude}${oldestDead}${letters}
@@ -206,11 +217,7 @@ if ARGV[1] == 'all' then
   if not upTo then return { 0, '0' } end
   found = oldestDead(upTo)
 else
-  for i = 2, #ARGV do
-    for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. ARGV[i], -1)) do
-      found[#found + 1] = tokenOf(member)
-    end
-  end
+  found = selectedLetters()
 end
 local chosen, isChosen = {}, {}
 local function choose(token)

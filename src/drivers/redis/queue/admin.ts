@@ -4,20 +4,31 @@
 import type { ListedMessage, QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
 import { badCursor, queueAdmin, type Segment, stateOf } from '../../shared/queue-admin/admin.ts'
 import { discardScript, findScript, listScript, pauseScript } from './admin-scripts.ts'
+import { toPosition } from './inspection.ts'
 import { decodeMessage } from './message.ts'
 import type { QueueNames } from './names.ts'
 import type { RunQueueScript } from './types.ts'
 
-type Row = readonly [segment: Segment, message: string, attempts: number, detail: string]
+type Row = readonly [
+  segment: Segment,
+  message: string,
+  attempts: number,
+  detail: string,
+  position: string,
+]
 
-function parseListedMessage([segment, stored, attempts, detail]: Row): ListedMessage {
+function parseListedMessage([segment, stored, attempts, detail, position]: Row): ListedMessage {
   const atMs = Number.parseInt(detail, 10)
   return {
     ...decodeMessage(stored),
     state: stateOf(segment),
     attempts,
     ...(segment === 'delayed' && { dueAtMs: atMs }),
-    ...(segment === 'dead' && { diedAtMs: atMs, reason: detail.slice(detail.indexOf(':') + 1) }),
+    ...(segment === 'dead' && {
+      diedAtMs: atMs,
+      reason: detail.slice(detail.indexOf(':') + 1),
+      position: toPosition(position),
+    }),
   }
 }
 
@@ -37,10 +48,10 @@ export function redisQueueAdmin(runScript: RunQueueScript, names: QueueNames): Q
     },
     find: async (queue, id) =>
       ((await runScript(queue, findScript, [id])) as Row[]).map(parseListedMessage),
-    async discard(queue, ids) {
+    async discard(queue, ids, positions = []) {
       const run = async (...values: readonly string[]) =>
         (await runScript(queue, discardScript, values)) as readonly [number, string]
-      if (ids !== 'all') return (await run('ids', ...ids))[0]
+      if (ids !== 'all') return (await run('ids', positions.join(), ...new Set(ids)))[0]
       const [firstCount, lastPosition] = await run('all')
       let total = firstCount
       for (let deleted = firstCount; deleted > 0; total += deleted)

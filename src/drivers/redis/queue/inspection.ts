@@ -11,8 +11,8 @@ import type { RunQueueScript } from './types.ts'
 
 type DeadLetterRow = readonly [position: string, message: string, death: string, attempts: number]
 
-/** The number of digits in the largest exact integer score of a sorted set. */
-const positionLength = 16
+/** As many digits as the largest exact integer score of a sorted set. */
+export const toPosition = (score: string): string => score.padStart(16, '0')
 
 export function redisQueueInspection(runScript: RunQueueScript): QueueInspection {
   return {
@@ -28,7 +28,7 @@ export function redisQueueInspection(runScript: RunQueueScript): QueueInspection
       return letters.map(([position, stored, timeAndReason, attempts]) => {
         const colon = timeAndReason.indexOf(':')
         return {
-          position: position.padStart(positionLength, '0'),
+          position: toPosition(position),
           message: decodeMessage(stored).message,
           reason: timeAndReason.slice(colon + 1),
           attempts,
@@ -36,12 +36,13 @@ export function redisQueueInspection(runScript: RunQueueScript): QueueInspection
         }
       })
     },
-    async redrive(queue, ids) {
+    async redrive(queue, ids, positions) {
       requireQueue(queue)
-      requireRedrive(ids)
+      requireRedrive(ids, positions)
       const redriveBatch = async (values: readonly string[]) =>
         (await runScript(queue, redriveScript, values)) as readonly [number, string]
-      if (ids !== 'all') return (await redriveBatch(['ids', ...ids]))[0]
+      if (ids !== 'all')
+        return (await redriveBatch(['ids', positions?.join() ?? '', ...new Set(ids)]))[0]
       let [moved, lastPosition] = await redriveBatch(['all'])
       let total = moved
       while (moved > 0) {

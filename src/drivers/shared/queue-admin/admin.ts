@@ -62,10 +62,10 @@ export function queueAdmin(engine: AdminEngine): QueueAdmin {
       requireId(id)
       return engine.find(queue, id)
     },
-    async discard(queue, ids) {
+    async discard(queue, ids, positions) {
       requireQueue(queue)
-      requireRedrive(ids)
-      return engine.discard(queue, ids)
+      requireRedrive(ids, positions)
+      return engine.discard(queue, ids, positions)
     },
     async pause(queue, isPaused) {
       requireQueue(queue)

@@ -12,6 +12,7 @@ export interface RowQuery extends Omit<SegmentQuery, 'after'> {
 
 export interface ListedRow {
   readonly segment: Segment
+  /** For a dead letter, its position. */
   readonly place: string
   readonly row_id: string
   readonly id: string
@@ -24,6 +25,13 @@ export interface ListedRow {
   readonly since_ms: number
   readonly reason: string | null
 }
+
+/** As many digits as the largest `bigint`, so that positions sort as text. */
+export const toPosition = (digits: string): string => digits.padStart(19, '0')
+
+/** Numbers without leading zeros, with commas between them. */
+export const positionList = (positions: readonly string[] | undefined): string | null =>
+  positions?.map(BigInt).join() ?? null
 
 export function toListedMessage(row: ListedRow): ListedMessage {
   const { segment, id, body, key, headers, reason } = row
@@ -39,7 +47,11 @@ export function toListedMessage(row: ListedRow): ListedMessage {
     attempts: Number(row.attempts),
     publishedAtMs: Number(row.published_ms),
     ...(segment === 'delayed' && { dueAtMs: sinceMs }),
-    ...(segment === 'dead' && { diedAtMs: sinceMs, reason: reason ?? '' }),
+    ...(segment === 'dead' && {
+      diedAtMs: sinceMs,
+      reason: reason ?? '',
+      position: toPosition(row.place),
+    }),
   }
 }
 

@@ -21,8 +21,12 @@ export function sqlQueueAdmin(
     return total
   }
 
-  async function discardIds(queue: SqlQueue, ids: readonly string[]): Promise<number> {
-    const count = await engine.discard(queue, ids, '0')
+  async function discardIds(
+    queue: SqlQueue,
+    ids: readonly string[],
+    positions: readonly string[] | undefined,
+  ): Promise<number> {
+    const count = await engine.discard(queue, ids, '0', positions)
     // A parked key may continue.
     if (count > 0) engine.wake(queue)
     return count
@@ -34,8 +38,10 @@ export function sqlQueueAdmin(
       (await engine.names(prefix, `${namespace};`)).map((name) => name.slice(prefix.length)),
     read: (queue, query) => readMessagePage(query, (rows) => engine.list(prefix + queue, rows)),
     find: async (queue, id) => (await engine.find(prefix + queue, id)).map(toListedMessage),
-    discard: (name, ids) =>
-      withQueue(name)((queue) => (ids === 'all' ? discardAll(queue) : discardIds(queue, ids))),
+    discard: (name, ids, positions) =>
+      withQueue(name)((queue) =>
+        ids === 'all' ? discardAll(queue) : discardIds(queue, ids, positions),
+      ),
     async pause(name, isPaused) {
       await withQueue(name)((queue) => engine.pause(queue, isPaused))
     },

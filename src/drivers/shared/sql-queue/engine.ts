@@ -80,7 +80,7 @@ export interface SqlQueueEngine {
   deadLetters(queue: SqlQueue, after: string, limit: number): Promise<readonly DeadLetterRow[]>
   lastDeadPosition(queue: SqlQueue): Promise<string>
   /** Moves the named dead letters, with as many round trips as that takes. @returns how many. */
-  redrive(queue: SqlQueue, ids: readonly string[]): Promise<number>
+  redrive(queue: SqlQueue, ids: readonly string[], positions?: readonly string[]): Promise<number>
   /** Moves one batch of the dead letters up to a position. @returns how many. */
   redriveUpTo(queue: SqlQueue, position: string): Promise<number>
   /** The names, with the namespace, that lie between two bounds. */
@@ -92,7 +92,12 @@ export interface SqlQueueEngine {
   /** Also wakes the consumers. */
   pause(queue: SqlQueue, isPaused: boolean): Promise<unknown>
   /** Deletes the named dead letters, or without `ids` one batch of those up to a position. @returns how many. */
-  discard(queue: SqlQueue, ids: readonly string[] | null, position: string): Promise<number>
+  discard(
+    queue: SqlQueue,
+    ids: readonly string[] | null,
+    position: string,
+    positions?: readonly string[],
+  ): Promise<number>
   /** Whether a method failed, without effect, because the queue's id is no longer that of its name. */
   isGone?(error: unknown): boolean
   /** Called once for a queue that is gone, before it is declared again. */

@@ -5,10 +5,15 @@
 import type { QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
 import type { SqlRow, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import { matchesMax, namesMax, queueAdmin, type Segment } from '../../shared/queue-admin/admin.ts'
-import { type ListedRow, readMessagePage, toListedMessage } from '../../shared/queue-admin/rows.ts'
+import {
+  type ListedRow,
+  positionList,
+  readMessagePage,
+  toListedMessage,
+} from '../../shared/queue-admin/rows.ts'
 import { advanceCounter, clockParameters, nowForReads } from '../due-clock.ts'
 import { limitBySize } from './claim.ts'
-import { LAST_POSITION, RESTORE, type SqliteInspectionOptions } from './inspection.ts'
+import { CHOOSE_IDS, LAST_POSITION, RESTORE, type SqliteInspectionOptions } from './inspection.ts'
 
 // Statements that list begin with the three parameters of the clock, the namespace and the queue.
 const queueIdByName = '(SELECT id FROM holdfast_queue WHERE namespace = ?4 AND name = ?5)'
@@ -68,7 +73,7 @@ const LIST: Readonly<Record<Segment, string>> = {
     ORDER BY s.position DESC LIMIT ?10 + 0`,
 }
 
-const FIND = `${select('holdfast_queue_message', '0')}
+const FIND = `${select('holdfast_queue_message', 'coalesce(d.position, 0)')}
   WHERE s.queue = ${queueIdByName} AND s.id = ?6 ORDER BY s.number LIMIT ${matchesMax}`
 
 const NAMES = `SELECT name FROM holdfast_queue WHERE namespace = ?1 ORDER BY name LIMIT ${namesMax}`
@@ -79,17 +84,16 @@ const PAUSE = `INSERT OR IGNORE INTO holdfast_queue_parked (queue, key, reason) 
 const RESUME = `DELETE FROM holdfast_queue_parked WHERE queue = ?1 AND key = ''`
 
 const oldestDead =
-  'SELECT number FROM holdfast_queue_dead WHERE queue = ?1 AND position <= ?3 ORDER BY position'
+  'SELECT number FROM holdfast_queue_dead WHERE queue = ?1 AND position <= ?2 ORDER BY position'
 
 const deadMessages =
   'holdfast_queue_dead d CROSS JOIN holdfast_queue_message m ON m.number = d.number'
 const markedKeys = `SELECT m.key FROM ${deadMessages} WHERE d.queue = ?1 AND d.returns = 1`
 
-/** Parameters: queue, ids as JSON, position. */
-const CHOOSE = `
+/** Parameters: queue, position. */
+const CHOOSE_OLDEST = `
   UPDATE holdfast_queue_dead SET returns = 1 WHERE number IN (
-    SELECT m.number FROM json_each(?2) e CROSS JOIN holdfast_queue_message m ON m.queue = ?1 AND m.id = e.value
-    UNION ALL SELECT number FROM (${oldestDead} LIMIT ${limitBySize(`${oldestDead} LIMIT 1000`, '1000')}))`
+    SELECT number FROM (${oldestDead} LIMIT ${limitBySize(`${oldestDead} LIMIT 1000`, '1000')}))`
 
 /** Also frees their ids. The last statement changes one row for each marked letter. */
 const DELETE_MARKED: readonly string[] = [
@@ -135,17 +139,21 @@ export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: st
 
   async function discardOldest(queue: number, position: SqlValue): Promise<number> {
     const statements = [
-      { sql: CHOOSE, parameters: [queue, '[]', position] },
+      { sql: CHOOSE_OLDEST, parameters: [queue, position] },
       ...forQueue(queue, [UNPARK_EMPTY, ...DELETE_MARKED]),
     ]
     return (await file.run({ statements, durability })).results.at(-1)?.changes ?? 0
   }
 
-  async function discardIds(name: string, ids: readonly string[]): Promise<number> {
+  async function discardIds(
+    name: string,
+    ids: readonly string[],
+    positions: readonly string[] | undefined,
+  ): Promise<number> {
     const queue = await queueId(name)
     const deletion = [
       advanceCounter(readClock()),
-      { sql: CHOOSE, parameters: [queue, JSON.stringify(ids), 0] },
+      { sql: CHOOSE_IDS, parameters: [queue, JSON.stringify(ids), positionList(positions)] },
       ...forQueue(queue, [UNPARK_HEADLESS, ...DELETE_MARKED]),
     ]
     const statements = [...deletion, ...forQueue(queue, [CHOOSE_FOLLOWERS, ...RESTORE])]
@@ -160,8 +168,8 @@ export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: st
         readMessages(LIST[segment], queue, [BigInt(place), BigInt(rowId), fromMs, toMs, limit]),
       ),
     find: async (queue, id) => (await readMessages(FIND, queue, [id])).map(toListedMessage),
-    async discard(name, ids) {
-      if (ids !== 'all') return discardIds(name, ids)
+    async discard(name, ids, positions) {
+      if (ids !== 'all') return discardIds(name, ids, positions)
       const queue = await queueId(name)
       const last = (await read(LAST_POSITION, [queue]))[0]?.last ?? 0
       let total = 0

@@ -4,6 +4,7 @@
  */
 import type { QueueInspection } from '../../../core/ports/queue-store.ts'
 import type { SqlFile, SqlStatement } from '../../../core/runtime/sql.ts'
+import { positionList, toPosition } from '../../shared/queue-admin/rows.ts'
 import { requirePage, requireRedrive } from '../../shared/queue-arguments.ts'
 import { advanceCounter, type ClockReading, now } from '../due-clock.ts'
 import { parseMessage } from './claim.ts'
@@ -27,10 +28,12 @@ export const LAST_POSITION = `
 /** The most dead letters in one batch, so that it holds the write lock only briefly. */
 const redriveMax = 1_000
 
-const CHOOSE_IDS = `
+/** Parameters: queue, ids as JSON, and `null` or a `positionList`. */
+export const CHOOSE_IDS = `
   UPDATE holdfast_queue_dead SET returns = 1 WHERE queue = ?1 AND number IN (
     SELECT m.number FROM json_each(?2) e CROSS JOIN holdfast_queue_message m
-      ON m.queue = ?1 AND m.id = e.value)`
+      ON m.queue = ?1 AND m.id = e.value)
+    AND (?3 IS NULL OR position IN (SELECT value FROM json_each('[' || ?3 || ']')))`
 
 const CHOOSE_FIRST = `
   UPDATE holdfast_queue_dead SET returns = 1 WHERE position IN (
@@ -72,9 +75,6 @@ export const RESTORE: readonly string[] = [
   'DELETE FROM holdfast_queue_dead WHERE queue = ?1 AND returns = 1',
 ]
 
-/** As many digits as the largest 64-bit integer. */
-const positionLength = 19
-
 export function sqliteQueueInspection(options: SqliteInspectionOptions): QueueInspection {
   const { file, durability, readClock, queueId, topic } = options
 
@@ -97,18 +97,19 @@ export function sqliteQueueInspection(options: SqliteInspectionOptions): QueueIn
         mode: 'read',
       })
       return (results[0]?.rows ?? []).map((row) => ({
-        position: String(row.position).padStart(positionLength, '0'),
+        position: toPosition(String(row.position)),
         message: parseMessage(row),
         reason: String(row.reason),
         attempts: Number(row.attempts),
         diedAtMs: Number(row.died_ms),
       }))
     },
-    async redrive(queue, ids) {
-      requireRedrive(ids)
+    async redrive(queue, ids, positions) {
+      requireRedrive(ids, positions)
       const id = await queueId(queue)
       if (ids !== 'all') {
-        return redriveChosen(queue, id, { sql: CHOOSE_IDS, parameters: [id, JSON.stringify(ids)] })
+        const parameters = [id, JSON.stringify(ids), positionList(positions)]
+        return redriveChosen(queue, id, { sql: CHOOSE_IDS, parameters })
       }
       const statements = [{ sql: LAST_POSITION, parameters: [id] }]
       const { results } = await file.run({ statements, mode: 'read' })

@@ -38,7 +38,7 @@ export function createInspection(inner: QueueStore, runtime: Runtime): QueueInsp
         message: splitInternalHeaders(letter.message).message,
       }))
     },
-    redrive: (queue, ids) => inspection.redrive(queue, ids),
+    redrive: (queue, ids, positions) => inspection.redrive(queue, ids, positions),
   }
 }
 
@@ -105,14 +105,16 @@ function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspectio
         .sort((a, b) => (a.position < b.position ? -1 : 1))
         .slice(0, limit)
     },
-    async redrive(queue, ids) {
+    async redrive(queue, ids, positions) {
       const selected = ids === 'all' ? undefined : new Set(ids)
       const all = await countDead(queue)
       const count = selected === undefined ? all : Math.min(all, visibleMax)
       let moved = 0
       if (count === 0) return 0
-      await receive(queue, count, async ({ message }) => {
+      await receive(queue, count, async (letter) => {
+        const { message } = letter
         if (selected?.has(message.id) === false) return undefined
+        if (positions?.includes(toDeadLetter(letter).position) === false) return undefined
         const published = await inner.publish(queue, withoutDeadLetterHeaders(message))
         if (published === 'full') return release
         moved += 1

@@ -180,6 +180,31 @@ const readCases: readonly QueueCase[] = [
 
 const writeCases: readonly QueueCase[] = [
   {
+    name: 'discard by position deletes one of two letters that share an id',
+    shows: [],
+    skip,
+    run: onQueue(async ({ queue, store, publish, consume }) => {
+      const admin = adminOf(store)
+      await publish(message('a'), message('a'))
+      const consumer = consume({ inFlightMax: 1 })
+      await consumer.settle(await consumer.wait(1), dead('first'))
+      await consumer.settle(await consumer.wait(2), dead('second'))
+      const letters = (await store.inspection?.deadLetters(queue, { limit: 2 })) ?? []
+      const positions = letters.map(({ position }) => position)
+      const { messages } = await admin.list(queue, { state: 'dead', limit: 2 })
+      for (const listed of [messages, await admin.find(queue, 'a')])
+        checkEqual(listed.map(({ position }) => position).sort(), positions, 'positions')
+      checkEqual(await admin.discard(queue, ['a'], positions.slice(0, 1)), 1, 'deleted')
+      checkEqual(await admin.discard(queue, ['a'], positions.slice(0, 1)), 0, 'deleted again')
+      const left = await admin.find(queue, 'a')
+      checkEqual(
+        left.map(({ reason }) => reason),
+        ['second'],
+        'letters left',
+      )
+    }),
+  },
+  {
     name: 'discard deletes dead letters by id or all at once, and nothing that waits',
     shows: [],
     skip,

@@ -70,6 +70,30 @@ const deadLetterCases: readonly QueueCase[] = [
     }),
   },
   {
+    name: 'a redrive by position moves one of two letters that share an id, but not after it has died again',
+    shows: ['DL-3'],
+    skip: (store) => needs('deadLetters')(store) ?? needsInspection(store),
+    run: onQueue(async ({ queue, store, publish, consume }) => {
+      const { inspection } = store
+      check(inspection, 'there is an inspection')
+      await publish(message('a'), message('a'))
+      const consumer = consume({ inFlightMax: 1 })
+      await consumer.settle(await consumer.wait(1), dead('first'))
+      await consumer.settle(await consumer.wait(2), dead('second'))
+      const [first] = await inspection.deadLetters(queue, { limit: 1 })
+      check(first, 'a letter')
+      checkEqual(await inspection.redrive(queue, ['a'], [first.position]), 1, 'moved')
+      await consumer.settle(await consumer.wait(3), dead('third'))
+      checkEqual(await inspection.redrive(queue, ['a'], [first.position]), 0, 'moved again')
+      const left = await inspection.deadLetters(queue, { limit: 10 })
+      checkEqual(
+        left.map(({ reason }) => reason),
+        ['second', 'third'],
+        'letters left',
+      )
+    }),
+  },
+  {
     name: 'a dead letter does not wait, so cancel leaves it',
     shows: ['DL-2'],
     skip: (store) => needs('deadLetters', 'cancel')(store) ?? needsInspection(store),
