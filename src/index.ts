@@ -16,6 +16,7 @@ export type {
   DurableTransaction,
   DurableView,
   End,
+  TagOptions,
   UntilOptions,
 } from './core/ports/durable.ts'
 export type {

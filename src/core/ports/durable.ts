@@ -26,12 +26,14 @@ export interface Durable<Input, End> {
 /** A durable operation whose outcome is decided before all of its steps have applied it. */
 export interface DurableTransaction<Input, End, Decided = End> extends Durable<Input, End> {
   /** Like `run`, but resolves once the outcome is stored. The `pending` steps finish in the background. */
-  run(input: Input, options: BeginOptions & UntilDecided): Promise<DecidedEnd<Decided>>
+  run(input: Input, options: BeginOptions & TagOptions & UntilDecided): Promise<DecidedEnd<Decided>>
   /**
    * Starts the transaction, or joins the one with this id, and waits for its result. Aborting ends only the wait, with the
    * error `outcome-unknown`, and the transaction continues.
    */
-  run(input: Input, options?: BeginOptions & UntilOptions): Promise<End>
+  run(input: Input, options?: BeginOptions & TagOptions & UntilOptions): Promise<End>
+  /** Starts the transaction without waiting. Once this resolves, the transaction will run to its end. */
+  begin(input: Input, options?: BeginOptions & TagOptions): Promise<{ readonly id: string }>
   /** Like `wait`, but resolves once the outcome is stored. */
   wait(id: string, options: UntilDecided): Promise<DecidedEnd<Decided>>
   /** Waits for the result, whichever process runs the transaction, even if it has not started yet. */
@@ -59,9 +61,19 @@ export interface BeginOptions {
   readonly id?: string
 }
 
+export interface TagOptions {
+  /**
+   * Up to 8 pairs by which operators find the transaction, such as `{ order: '42' }`. A name has 1 to 50 characters and a
+   * value 1 to 200. Each costs one write. A repeated call keeps the tags of the first.
+   */
+  readonly tags?: Readonly<Record<string, string>>
+}
+
 export interface DurableView<End> {
   readonly name: string
   readonly id: string
+  /** The tags of a transaction, if it has any. */
+  readonly tags?: Readonly<Record<string, string>>
   readonly status: 'running' | 'parked' | 'ended'
   readonly steps: readonly {
     readonly name: string
@@ -84,7 +96,7 @@ export interface DurableView<End> {
   }[]
   /** Why it is parked. */
   readonly reason?: string
-  /** For a TCC or commit that is parked or `mixed`: the outcome that its unfinished steps need. */
+  /** For a transaction that is decided but has not ended, and a TCC or commit that is `mixed`: the outcome that its unfinished steps need. */
   readonly decision?: 'committed' | 'rolled-back'
   readonly end?: End
 }

@@ -67,18 +67,11 @@ describe('what it shows', () => {
     healthy(open)
   })
 
-  it('an order placed over HTTP appears as a transaction, with its steps on a bar and on its page', async () => {
-    const open = await inspect('transactions')
+  it('an order placed over HTTP is found as a transaction, with its steps on its page', async () => {
     const orderId = await shop.order('seen', [{ sku: 'sku-010', quantity: 2 }], 'u10')
-    const row = open.page.locator(`[data-saga="${orderId}"]`)
-    await row.waitFor()
     await shop.untilEnded(orderId)
-    await row.and(open.page.locator('[data-status="completed"]')).waitFor()
-    expect(await row.locator('.bar .done').count()).toBe(4)
-    expect(await row.getByRole('img').getAttribute('aria-label')).toMatch(
-      /^open done, .*; fulfil done/,
-    )
-    await row.getByRole('link').click()
+    const open = await inspect(`transactions?q=${orderId}`)
+    await open.page.locator('[data-row]', { hasText: 'committed' }).getByRole('link').click()
     await open.page.getByRole('heading', { level: 1, name: orderId }).waitFor()
     const completed = open.page.locator('[data-step]', { hasText: 'completed' })
     await completed.first().waitFor()
@@ -87,16 +80,12 @@ describe('what it shows', () => {
   })
 
   it('a rejected order shows what was undone, and why', async () => {
-    const open = await inspect('transactions')
     const orderId = await shop.order('undone', [{ sku: 'sku-011', quantity: 1 }], 'nobody')
     expect(await shop.untilEnded(orderId)).toMatchObject({ status: 'rejected' })
-    const row = open.page.locator(`[data-saga="${orderId}"][data-status="compensated"]`)
-    await row.waitFor()
-    expect(await row.textContent()).toMatch(/rolled back: \w/)
-    const undone = await row
-      .locator('.undone')
-      .evaluateAll((all) => all.map((part) => part.getAttribute('title') ?? ''))
-    expect(undone.map((title) => title.split(' ')[0])).toEqual(expect.arrayContaining(['reserve']))
+    const open = await inspect(`transactions?q=${orderId}`)
+    await open.page.locator('[data-row]', { hasText: 'rolled back' }).getByRole('link').click()
+    await open.page.getByText(/^Rolled back: \w/).waitFor()
+    await open.page.locator('[data-step="reserve"]', { hasText: 'compensation' }).waitFor()
     healthy(open)
   })
 
@@ -196,11 +185,11 @@ describe('what it does', () => {
     await other.page.locator('[data-instance="payment-1"][data-state="paused"]').waitFor()
     await open.page.getByRole('heading', { name: 'payment-1 is paused' }).waitFor()
     const orderId = await shop.order('while-paused')
-    const sagas = await inspect('transactions')
-    await sagas.page.locator(`[data-saga="${orderId}"]`, { hasText: 'authorize' }).waitFor()
+    const sagas = await inspect(`transactions?q=${orderId}`)
+    await sagas.page.locator('[data-row]', { hasText: 'running' }).waitFor()
     await open.page.getByRole('button', { name: 'Resume payment-1' }).first().click()
     await other.page.locator('[data-instance="payment-1"][data-state="ready"]').waitFor()
-    await sagas.page.locator(`[data-saga="${orderId}"][data-status="completed"]`).waitFor()
+    await sagas.page.locator('[data-row]', { hasText: 'committed' }).waitFor()
     healthy(open)
     healthy(other)
   })

@@ -79,7 +79,7 @@ it('shows limits, policies, groups, waiters, elections and engines, also on a ph
     settings: ['Durability:', '1 of 1 process'],
     traces: ['check out'],
     logs: ['is done'],
-    transactions: ['o-7f3a'],
+    transactions: ['rolled back'],
     processes: ['of 5 processes'],
   }
   for (const [place, texts] of Object.entries(shown)) {
@@ -122,7 +122,7 @@ it('a viewer sees the reason of a dead letter, and neither its body nor a button
 
 it('DL-3, SG-4: finds why an order is late, redrives its letter, retries its saga, and the chart recovers', async () => {
   await go('overview')
-  await finding('o-7f3a is stuck').getByRole('link').click()
+  await page.getByRole('link', { name: /^1 parked transaction in / }).click()
   await see('sea-salt')
   await see('its label is not printed')
   await picture('walk-order')
@@ -149,7 +149,7 @@ it('DL-3, SG-4: finds why an order is late, redrives its letter, retries its sag
   await page.getByRole('figure', { name: /messages 0, dead 0$/ }).waitFor()
 
   await page.keyboard.type('go')
-  await finding('o-7f3a is stuck').getByRole('link').click()
+  await page.getByRole('link', { name: /^1 parked transaction in / }).click()
   await click('Retry')
   await page.locator('.head').getByText('committed').waitFor()
 })

@@ -13,7 +13,6 @@ import {
   selectProjections,
 } from '../../../src/tools/console/page/read-models/read-model-list.ts'
 import { selectServices } from '../../../src/tools/console/page/services/service-list.ts'
-import { selectTransactions } from '../../../src/tools/console/page/transactions/transaction-list.ts'
 import { trackActivity } from '../../../src/tools/console/publishing/activity.ts'
 import { trackRecentEvents } from '../../../src/tools/console/publishing/recent-events.ts'
 
@@ -57,7 +56,6 @@ function view(
 
 const empty = { ready: 0, delayed: 0, inFlight: 0, blocked: 0, dead: 0, oldestMs: 0 }
 const queue = (name: string, more: object): object => ({ name, ...empty, ...more })
-const saga = (id: string, more: object): object => ({ name: 'pay', id, steps: [], ...more })
 
 it('a healthy system needs nobody, however much is in its queues', () => {
   const busy = queue('orders', { ready: 5_000, oldestMs: 900 })
@@ -82,14 +80,6 @@ it('what is broken comes before what is slow, and a cause before its effects', (
         'order-1': {
           'queues/orders': queue('orders', { ready: 81, oldestMs: 6_400 }),
           'queues/receipts': queue('receipts', { dead: 7 }),
-          sagas: {
-            running: [
-              saga('o-1', {
-                status: 'parked',
-                parked: { step: 'capture', reason: 'no answer', sinceMs: 0 },
-              }),
-            ],
-          },
         },
         'gateway-1': {
           invariants: { checks: [{ name: 'money-conserved', ok: false, detail: '1 ≠ 2' }] },
@@ -100,7 +90,6 @@ it('what is broken comes before what is slow, and a cause before its effects', (
   )
   expect(found.map(({ title }) => title)).toEqual([
     '“Money conserved” does not hold',
-    'o-1 is stuck',
     'payment-1 is paused',
     'The oldest message of orders waits 6.4 s',
     '7 dead letters in receipts',
@@ -134,19 +123,6 @@ it('several consumers of one process are listed apart, so that each can be pause
     { label: 'q', inHand: 1 },
     { label: 'q 2', inHand: 2 },
   ])
-})
-
-it('of two processes that led one transaction, the later one is right, and an end is the last word', () => {
-  const led = (epoch: string, more: object) => ({
-    sagas: { running: [saga('o-1', { status: 'forward', epoch, ...more })] },
-  })
-  const taken = selectTransactions(view({ 'a-1': led('10', {}), 'b-1': led('9', {}) }))
-  expect(taken.map(({ instance }) => instance)).toEqual(['a-1'])
-  const ended = {
-    sagas: { recent: [saga('o-1', { status: 'completed', epoch: '9', endedAtMs: 5 })] },
-  }
-  const [over] = selectTransactions(view({ 'a-1': led('10', {}), 'b-1': ended }))
-  expect(over).toMatchObject({ status: 'completed', group: 'ended' })
 })
 
 it('a cluster without a majority says so; its dead leader no longer leads', () => {

@@ -58,8 +58,8 @@ it('SG-4, TP-5: holdfast transactions lists, shows, retries, skips and forces', 
     expect(transactions('force', name, 'cli-force', '--reason', 'by hand').status).toBe(0)
   }
   const ends = ['cli-force  mixed: by hand', 'cli-retry  committed', 'cli-skip  committed']
-  expect(await listed('ended', 6)).toEqual(
-    names.flatMap((name) => ends.map((end) => `${name}  ${end}`)),
+  expect((await listed('ended', 6)).map((line) => line.replace(' (forced)', '')).sort()).toEqual(
+    names.flatMap((name) => ends.map((end) => `${name}  ${end}`)).sort(),
   )
 })
 
@@ -90,13 +90,18 @@ it('what is no request, or comes from another site, changes nothing', async () =
     (
       await system.post(
         '/api/console/ask',
-        { instance: 'post-1', name: 'transactions/operate', input, timeoutMs: 30_000 },
+        {
+          instance: 'post-1',
+          name: 'work/call',
+          input: { method: 'act', args: [input] },
+          timeoutMs: 30_000,
+        },
         headers,
       )
     ).body
-  const request = { action: 'retry', name: 'card', id: 'nobody' }
-  expect(await send(request)).toMatchObject({ error: { outcome: 'not-applied' } })
-  for (const input of [null, { ...request, action: 'cancel' }]) {
+  const request = { kind: 'saga', action: 'retry', name: 'card', ids: ['nobody'] }
+  expect(JSON.stringify(await send(request))).toContain('it is no longer stored')
+  for (const input of [null, { ...request, action: 'pause' }]) {
     expect(await send(input)).toMatchObject({ error: { outcome: 'invalid' } })
   }
   expect(await send(request, { origin: 'https://elsewhere.example' })).toMatchObject({

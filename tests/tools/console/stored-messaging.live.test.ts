@@ -167,7 +167,7 @@ function pagesOn(engine: string, start, driver): void {
     await see('the stock service answered 503')
     await fits('saga-parked')
     await click('Retry')
-    await see('A request is stored.')
+    await see('A retry is requested.')
     const worker = nodeOn('worker')
     orders(worker, { isStockClosed: false })
     await worker.start()

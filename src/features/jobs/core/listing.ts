@@ -10,6 +10,7 @@ import {
 } from '../../../core/options/arguments.ts'
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
+import { requireTags } from '../../../core/options/tags.ts'
 import type { JobPage, JobPosition, JobStore } from '../../../core/ports/jobs/job-store.ts'
 import {
   hasEnded,
@@ -20,7 +21,7 @@ import {
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { abortedWaitError } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import type { Target } from './internal-types.ts'
-import { copyTags, isInvalidId, requireKey, requireTagSupport, requireTags } from './options.ts'
+import { copyTags, isInvalidId, requireKey, requireTagSupport } from './options.ts'
 import { createPageSize, jobLengths } from './store/page-size.ts'
 import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './types.ts'
 import { type JobValues, parseMeta, toJobError, versionOf } from './values.ts'

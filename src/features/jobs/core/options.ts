@@ -8,11 +8,10 @@ import {
   requireOneOf,
   requireOptions,
   requireText,
-  requireWellFormed,
-  shownValue,
 } from '../../../core/options/arguments.ts'
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
+import { requireTags } from '../../../core/options/tags.ts'
 import type { JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
 import type { JobKind, JobStore, NewJob } from '../../../core/ports/jobs/job-store.ts'
 import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
@@ -184,38 +183,6 @@ function requireNoNul(subject: string, value: string): void {
 export const isInvalidId = (id: string): boolean =>
   typeof id === 'string' &&
   (id.length > keyLengthMax || id.trim() === '' || id.includes('\0') || !id.isWellFormed())
-
-const tagsMax = { count: 8, nameLength: 50, valueLength: 200 } as const
-
-/** An empty object passes. @param subject `tags of job "export"`. @throws {InvalidArgumentError} */
-export function requireTags(subject: string, tags: unknown): asserts tags is JobTags {
-  // Check the tag, because the prototype differs between realms.
-  if (Object.prototype.toString.call(tags) !== '[object Object]') {
-    throw new InvalidArgumentError(
-      `${subject} is ${shownValue(tags)}; expected a plain object of strings, such as { customer: 'c7' }`,
-    )
-  }
-  const pairs = Object.entries(tags as object)
-  if (pairs.length > tagsMax.count) {
-    throw new InvalidArgumentError(
-      `${subject} has ${pairs.length} pairs; expected at most ${tagsMax.count}`,
-    )
-  }
-  for (const [name, value] of pairs) {
-    requireTagText(`a name in ${subject}`, name, tagsMax.nameLength)
-    requireTagText(`${JSON.stringify(name)} in ${subject}`, value, tagsMax.valueLength)
-  }
-}
-
-function requireTagText(subject: string, text: unknown, lengthMax: number): void {
-  if (typeof text !== 'string' || text === '' || text.length > lengthMax) {
-    throw new InvalidArgumentError(
-      `${subject} is ${shownValue(text)}; expected a string of 1 to ${lengthMax} characters`,
-    )
-  }
-  requireWellFormed(subject, text)
-  requireNoNul(subject, text)
-}
 
 /** A copy for the store, or `undefined` if there are no tags. A spread keeps `__proto__` as an ordinary name. */
 export const copyTags = (tags: JobTags | undefined): JobTags | undefined =>

@@ -14,7 +14,6 @@ import type {
   DecisionKind,
   DecisionRunner,
 } from '../../../core/primitives/decision/decision-runner.ts'
-import { type ParkedWatch, parkedWatch } from '../../../core/primitives/decision/parked-watch.ts'
 import type { Decisions } from '../../../core/primitives/decision/types.ts'
 import { createDeadline } from '../../../core/runtime/lifecycle/deadlines.ts'
 import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
@@ -23,6 +22,7 @@ import { isSameEmbedded } from '../../../core/values/json/embedded.ts'
 import { checkInput, type InputCheck } from '../steps/checked-input.ts'
 import { discardedError, isDiscarded } from '../steps/listing.ts'
 import { randomGid } from '../steps/step-ids.ts'
+import { indexTags, keepIndexed } from '../steps/tag-index.ts'
 import { adoptedPlan, withTargetHashes } from './adoption.ts'
 import { blockOnChangedDefinition, coordinate } from './phases/coordinate.ts'
 import { newXid } from './phases/decide.ts'
@@ -40,10 +40,8 @@ import {
   commitListing,
   commitPrefix,
   hasEnded,
-  idOf,
   isDeclared,
   type StoredCommit,
-  toSnapshot,
   withRegistrations,
 } from './state.ts'
 import { initialBranches } from './step-branches.ts'
@@ -77,10 +75,6 @@ export class Coordinator {
   /** By name, the highest version first. */
   readonly #plans = new Map<string, readonly CommitPlan[]>()
   readonly #rounds = new Set<Round>()
-  /** The last local state of recent transactions. There are two maps, so that ended ones do not evict waiting ones. */
-  readonly #ended = new Map<string, Round['ownership']>()
-  readonly #waiting = new Map<string, Round['ownership']>()
-  readonly #parked: ParkedWatch<CommitState | null, CommitDecision>
   readonly #orphans = new Map<CommitPlan, readonly OrphanedBranch[]>()
   /** The keys of transactions of unknown definitions that have a branch prepared in a database of this process. */
   readonly #reachable = new Set<string>()
@@ -93,11 +87,6 @@ export class Coordinator {
     this.#node = node
     this.#runner = runner
     this.#log = log
-    this.#parked = parkedWatch<CommitState | null, CommitDecision>(
-      log,
-      commitPrefix,
-      ({ state }) => state?.parked !== undefined && state.endedAtMs === undefined,
-    )
     this.waiters = completionWaiters({
       onPolling: runner.seekAwaited,
       runtime: node.runtime,
@@ -176,7 +165,7 @@ export class Coordinator {
   async begin(
     plan: CommitPlan,
     id: string,
-    { input, checked }: Pick<CommitState, 'input' | 'checked'>,
+    { input, checked, tags }: Pick<CommitState, 'input' | 'checked' | 'tags'>,
     isAwaited: boolean,
   ): Promise<void> {
     const { runtime, observer } = this.#node
@@ -186,6 +175,7 @@ export class Coordinator {
       options: { version },
     } = plan
     const steps = await initialBranches(plan, { input, checked })
+    if (tags) await indexTags(await this.#indexContext(), commitKey(name, id), tags)
     const span = { kind: 'producer', attributes: { name, id, version } } as const
     const opened = await observer.span(`begin ${name}`, span, ({ traceparent, tracestate }) =>
       this.#runner.open(
@@ -199,6 +189,7 @@ export class Coordinator {
             way: protocolName,
             name,
             version,
+            tags,
             input,
             checked,
             traceparent,
@@ -302,41 +293,29 @@ export class Coordinator {
       if (adopted && round.state.blocked) this.#blocked.add(ownership.key)
       else this.#blocked.delete(ownership.key)
     }
+    if (round.state.tags) await keepIndexed(await this.#indexContext(), ownership.key, round.state)
+  }
+
+  async #indexContext() {
+    const { runtime, observer } = this.#node
+    return { runtime, observer, records: await this.#node.port('records') }
   }
 
   #onFinished(ownership: Round['ownership']): void {
-    const end = ifSettled(ownership)
-    this.waiters.onFinished(ownership.key, end)
+    this.waiters.onFinished(ownership.key, ifSettled(ownership))
     this.decisionWaiters.onFinished(ownership.key, ifDecided(ownership))
-    this.#ended.delete(ownership.key)
-    this.#waiting.delete(ownership.key)
-    const list = end === undefined ? this.#waiting : this.#ended
-    list.set(ownership.key, ownership)
-    if (list.size > shownMax) list.delete(list.keys().next().value as string)
   }
 
-  async #snapshot(): Promise<object> {
-    // Another process may have taken them up since. A log that does not answer must not hold up the snapshot.
-    const checks = [...this.#waiting].map(async ([key, ownership]) => {
-      const decision = await this.#log.find(key)
-      if (decision?.epoch !== ownership.epoch && this.#waiting.get(key) === ownership)
-        this.#waiting.delete(key)
-    })
-    await settledWithin(this.#node.runtime.timers, 100, Promise.allSettled(checks))
-    const summarize = (ownership: Round['ownership'], state = ownership.state) =>
-      toSnapshot(idOf(ownership.key), ownership.epoch, state, ownership.outcome)
-    const local = [...this.#ended.values(), ...this.#waiting.values()]
-    const others = this.#parked
-      .snapshot()
-      .filter(({ key }) => !this.#ended.has(key) && !this.#waiting.has(key))
-      .map(({ key, epoch, state, outcome }) =>
-        toSnapshot(idOf(key), epoch, state as CommitState, outcome),
-      )
+  #snapshot(): object {
     return {
       running: [...this.#rounds]
         .slice(0, shownMax)
-        .map(({ ownership, state }) => summarize(ownership, state)),
-      recent: [...local.map((ownership) => summarize(ownership)).reverse(), ...others],
+        .map(({ id, state: { name, version, steps } }) => ({
+          name,
+          id,
+          version,
+          steps: steps.filter(isDeclared).map(({ name, status }) => ({ name, status })),
+        })),
       unclaimable: this.#unclaimable,
       orphans: [...this.#orphans.values()].flat().slice(0, shownMax),
     }

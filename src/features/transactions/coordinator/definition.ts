@@ -15,7 +15,13 @@ import {
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, type OptionNames } from '../../../core/options/option-names.ts'
 import { checkCallOptions } from '../../../core/options/signal-option.ts'
-import type { BeginOptions, Durable, End, UntilOptions } from '../../../core/ports/durable.ts'
+import type {
+  BeginOptions,
+  Durable,
+  End,
+  TagOptions,
+  UntilOptions,
+} from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
 import { requireRemote } from '../../../core/primitives/remote-branch/require-remote.ts'
@@ -31,10 +37,11 @@ import type { ResultReader } from '../saga/state.ts'
 import { runTransaction } from '../steps/run-transaction.ts'
 import { requireIndependent } from '../steps/step-context.ts'
 import {
+  parseTags,
   type RetainedOptions,
   requireName,
   requireTransaction,
-  runOptionNames,
+  taggedRunOptionNames,
 } from '../steps/transaction-options.ts'
 import { getCoordinator } from './node-coordinator.ts'
 import { commitOperator, type OperatorActions } from './operator.ts'
@@ -111,18 +118,19 @@ export function defineCoordinated<Step extends object>(
   }
   function requireCallOptions(callOptions: (BeginOptions & UntilOptions) | undefined): void {
     requireOptions('options', callOptions)
-    checkCallOptions(node, callSubject, callOptions, runOptionNames)
+    checkCallOptions(node, callSubject, callOptions, taggedRunOptionNames)
     requireOneOf('until', callOptions?.until ?? 'ended', ['decided', 'ended'])
   }
   async function begin(
     input: unknown,
-    callOptions: BeginOptions | undefined,
+    callOptions: (BeginOptions & TagOptions) | undefined,
     isAwaited: boolean,
   ): Promise<{ readonly id: string }> {
     requireIndependent(label, callOptions)
     requireCallOptions(callOptions)
     const { id = newId() } = callOptions ?? {}
     requireText('id', id, 200)
+    const tags = parseTags(label, callOptions)
     // Copy the input now, because the caller may change it while this call waits.
     const newest = part.newest(name)
     const isSentOn = newest.steps.some((step) => step.remote && !step.input && !step.items)
@@ -134,15 +142,17 @@ export function defineCoordinated<Step extends object>(
       const coordinator = await part.activate(name)
       const checked = await coordinator.validateInput(newest, id, stored)
       await newest.protocol.check?.()
-      await coordinator.begin(newest, id, { input: stored, checked }, isAwaited)
+      await coordinator.begin(newest, id, { input: stored, checked, tags }, isAwaited)
       return { id }
     }
     return admit(() => inOrder(`${name}/${id}`, store))
   }
   const transaction: CoordinatedTransaction<Step> = {
-    ...commitOperator(node, name, readerOf, (state) =>
-      (part.planOf(name, state.version) ?? plan).protocol.showsCommit?.(state),
-    ),
+    ...commitOperator(node, name, {
+      readerOf,
+      showsCommit: (state) =>
+        (part.planOf(name, state.version) ?? plan).protocol.showsCommit?.(state),
+    }),
     ...registrationEndpoint(node, name, (version) => part.planOf(name, version) ?? plan),
     step(stepName, step) {
       addStep(node, plan, names, { name: stepName, step, isList: false })

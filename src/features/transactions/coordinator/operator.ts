@@ -9,6 +9,7 @@ import type { Durable, End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { decisions } from '../../../core/primitives/decision/decision.ts'
 import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
+import type { Decisions } from '../../../core/primitives/decision/types.ts'
 import type { ResultReader } from '../saga/state.ts'
 import { betweenAttempts, retryAllParked } from '../steps/parking.ts'
 import {
@@ -44,13 +45,19 @@ export interface OperatorActions {
   force(id: string, reason: string): Promise<boolean>
 }
 
+interface OperatorOptions {
+  readonly readerOf?: (state: CommitState | null) => ResultReader
+  readonly showsCommit?: (state: CommitState) => Promise<boolean> | undefined
+  /** Default: the decisions in the node's records. */
+  readonly log?: Decisions
+}
+
 export function commitOperator(
   node: HoldfastNode,
   name: string,
-  readerOf?: (state: CommitState | null) => ResultReader,
-  showsCommit?: (state: CommitState) => Promise<boolean> | undefined,
+  { readerOf, showsCommit, log }: OperatorOptions,
 ): OperatorActions & Pick<Durable<never, End<unknown>>, 'find' | 'cancel'> {
-  const openLog = async () => decisions(node.runtime, await node.port('records'))
+  const openLog = async () => log ?? decisions(node.runtime, await node.port('records'))
 
   async function read(id: string): Promise<StoredCommit | undefined> {
     requireText('id', id, 200)

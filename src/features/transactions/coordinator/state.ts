@@ -5,13 +5,13 @@
 import { shorten } from '../../../core/errors/shorten.ts'
 import type { BranchOutcome } from '../../../core/ports/database-store.ts'
 import type { DecidedEnd, DurableView, End } from '../../../core/ports/durable.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../core/primitives/decision/types.ts'
 import { jsonOf, recordBytes } from '../../../core/values/json/embedded.ts'
 import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
-import { toStepSummary } from '../steps/step-summary.ts'
 
 export type ProtocolName = 'TCC' | 'two-phase commit' | 'three-phase commit'
 
@@ -26,6 +26,7 @@ export interface CommitState {
   readonly way: ProtocolName
   readonly name: string
   readonly version: number
+  readonly tags?: JobTags | undefined
   readonly input: unknown
   /** Absent without an input schema, and in records of 0.2: then the schema runs before each call. */
   readonly checked?: CheckedInput | undefined
@@ -258,10 +259,17 @@ export function toCommitView(
   )
   const end = toEnd(state, outcome, read)
   const decision = outcome && outcome.status !== end?.status && { decision: outcome.status }
-  if (end !== undefined) return { name, id: idOf(key), status: 'ended', steps, end, ...decision }
+  const common = {
+    name,
+    id: idOf(key),
+    ...(state?.tags && { tags: state.tags }),
+    steps,
+    ...decision,
+  }
+  if (end !== undefined) return { ...common, status: 'ended', end }
   const parked = isBlocked(stored) ? state?.blocked : state?.parked
-  if (parked === undefined) return { name, id: idOf(key), status: 'running', steps }
-  return { name, id: idOf(key), status: 'parked', steps, reason: parked.reason, ...decision }
+  if (parked === undefined) return { ...common, status: 'running' }
+  return { ...common, status: 'parked', reason: parked.reason }
 }
 
 export function commitListing(
@@ -274,38 +282,4 @@ export function commitListing(
     return { status: mixed === undefined ? outcome.status : 'mixed', atMs: endedAtMs ?? 0 }
   if (parked !== undefined || isBlocked(stored)) return parkedSince(parked?.sinceMs ?? startedAtMs)
   return { status: 'running', atMs: startedAtMs }
-}
-
-const snapshotBranchesMax = 100
-const consoleEnds = {
-  committed: 'completed',
-  'rolled-back': 'compensated',
-  mixed: 'mixed',
-} as const
-
-/** A summary for the console, with the status names of sagas. It omits inputs and results. */
-export function toSnapshot(
-  id: string,
-  epoch: number,
-  state: CommitState,
-  decision: CommitDecision | undefined,
-): object {
-  const { way: protocolName, name, version, startedAtMs, endedAtMs, parked } = state
-  const end = toEnd(state, decision)
-  const direction = decision?.status === 'rolled-back' ? 'back' : 'forward'
-  const open = parked ? 'parked' : direction
-  const reason = state.mixed ?? decision?.reason
-  return {
-    way: protocolName,
-    name,
-    id,
-    version,
-    startedAtMs,
-    endedAtMs,
-    parked,
-    epoch: String(epoch),
-    status: end ? consoleEnds[end.status] : open,
-    cause: reason === undefined ? undefined : { kind: 'decided', reason },
-    steps: listBranches(state.steps).slice(0, snapshotBranchesMax).map(toStepSummary),
-  }
 }

@@ -18,7 +18,7 @@ import {
   type StoredCommit,
 } from '../coordinator/state.ts'
 import type { StepState } from '../saga/state.ts'
-import { listSteps, type StoredSaga, sagaListing, sagaPrefix } from '../saga/view.ts'
+import { listSteps, type StoredSaga, sagaDecision, sagaListing, sagaPrefix } from '../saga/view.ts'
 
 type Timed = Pick<StepState, 'startedAtMs' | 'endedAtMs' | 'undoStartedAtMs' | 'undoEndedAtMs'>
 
@@ -44,19 +44,18 @@ function sagaProgress(stored: StoredSaga): Progress {
   const { state } = stored
   const isParked = sagaListing(stored).status === 'parked'
   if (state === null) return { isParked, activeAtMs: 0 }
-  const { version, startedAtMs, direction, shape } = state
+  const { version, startedAtMs, direction } = state
   const steps = listSteps(state.steps)
   const isBack = direction === 'back'
   const failing = steps.findLast(
     (step) => isFailingStep(step) && isBack === (step.status === 'undoing'),
   )
-  const isPastPivot = state.steps[shape?.indexOf('p') ?? -1]?.status === 'done'
   return {
     isParked,
     version,
     sinceMs: startedAtMs,
     activeAtMs: lastActiveMs(startedAtMs, steps),
-    decision: isBack ? 'rolled-back' : isPastPivot ? 'committed' : undefined,
+    decision: sagaDecision(state),
     failure: failing?.error && {
       step: failing.name,
       attempts: failing.undoAttempts ?? failing.attempts,

@@ -19,6 +19,7 @@ import { requireJsonForOthers } from '../../../core/values/json/encode.ts'
 import { joinTypes } from '../../../core/values/json/text.ts'
 import { resumeParked } from '../steps/parking.ts'
 import { createGid } from '../steps/step-ids.ts'
+import { indexTags, keepIndexed } from '../steps/tag-index.ts'
 import { withEarlyInput } from './calls/arguments.ts'
 import type { SagaDefinition, SagaPlan } from './definition.ts'
 import { createDefinitionRegistry, isClaimable } from './definition-registry.ts'
@@ -43,7 +44,7 @@ import {
   idOf,
   keyOf,
   prefixOf,
-  publishSagaSnapshots,
+  publishSagaSnapshot,
   sagaListing,
   sagaPrefix,
   toSagaView,
@@ -69,7 +70,7 @@ export function createSagaEngine(
   runner.hearOfForeign(sagaPrefix, (due) =>
     registry.reportUnclaimable(due as readonly { readonly state: SagaState }[]),
   )
-  const snapshots = publishSagaSnapshots(observer, { runner, stored, registry })
+  const withdrawSnapshot = publishSagaSnapshot(observer, runner, registry)
   const waiters = createSagaWaiters(runtime, stored, runner, registry)
   const { wait, waitForDecision, saved } = waiters
 
@@ -106,7 +107,7 @@ export function createSagaEngine(
       epoch: String(ownership.epoch),
     }
     try {
-      const { kind } = await observer.span(
+      await observer.span(
         `run ${plan.name}`,
         childSpanOptions(ownership.state, 'consumer', attributes),
         () =>
@@ -114,12 +115,13 @@ export function createSagaEngine(
             ? execute(execution, ownership, isNew)
             : blockOnChangedDefinition(execution, ownership, change),
       )
-      if (kind === 'ended' || kind === 'parked') snapshots.onFinished(ownership)
     } catch (cause) {
       // The ownership was lost or the store is unavailable. The next owner resumes from the stored state.
       observer.event('sagaInterrupted', { saga: plan.name, id, ...errorFields(cause) })
       observer.count('sagasInterrupted', { saga: plan.name })
     }
+    const { key, state } = ownership
+    if (state.tags) await keepIndexed({ runtime, records, observer }, key, state)
   }
 
   async function readStoredInput(key: string | undefined): Promise<unknown> {
@@ -130,7 +132,7 @@ export function createSagaEngine(
   async function open(
     name: string,
     input: unknown,
-    { id: requestedId, isAwaited }: RunOptions,
+    { id: requestedId, tags, isAwaited }: RunOptions,
   ): Promise<string> {
     const plan = registry.newest(name)
     const kind = kinds.get(name)
@@ -154,6 +156,7 @@ export function createSagaEngine(
       id,
       canonicalJson('input', JSON.parse(text), inputLengthMax),
     ])
+    if (tags) await indexTags({ runtime, records }, key, tags)
     const inputRef = await inputs.store(key, text)
     const attributes = { saga: name, id, version: plan.version }
     const opened = await observer.span(
@@ -163,7 +166,13 @@ export function createSagaEngine(
         const nowMs = runtime.clock.wallMs()
         const state = initialState(
           plan,
-          { ...inputRef, gid, ...(checked && { checked }), ...traceHeaders(span) },
+          {
+            ...inputRef,
+            gid,
+            ...(tags && { tags }),
+            ...(checked && { checked }),
+            ...traceHeaders(span),
+          },
           nowMs,
         )
         // If this process owns the saga from the start, the first intent goes into the same write.
@@ -209,7 +218,7 @@ export function createSagaEngine(
     const ending = runner.drain()
     if (drainMs > 0) await settledWithin(runtime.timers, drainMs, ending)
     waiters.close()
-    snapshots.withdraw()
+    withdrawSnapshot()
     await runner.close(new ClosedError('the saga engine was closed'))
   }
 

@@ -27,6 +27,7 @@ import type {
   Durable,
   DurableTransaction,
   End,
+  TagOptions,
   UntilOptions,
 } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
@@ -47,7 +48,11 @@ import type {
   Without,
 } from '../steps/step.ts'
 import { requireIndependent } from '../steps/step-context.ts'
-import { type RetainedOptions, runOptionNames } from '../steps/transaction-options.ts'
+import {
+  parseTags,
+  type RetainedOptions,
+  taggedRunOptionNames,
+} from '../steps/transaction-options.ts'
 import { defineSaga, type NestedOptions } from './definition.ts'
 import { isCancellable, resultReader } from './definition-registry.ts'
 import { type DefinedSaga, type Definition, getNodeSagas, storedSagas } from './node-sagas.ts'
@@ -325,14 +330,15 @@ function createMethods(
   }
   async function begin(
     input: unknown,
-    runOptions: BeginOptions | undefined,
+    runOptions: (BeginOptions & TagOptions) | undefined,
     isAwaited: boolean,
   ): Promise<{ readonly id: string }> {
     requireBeginOptions(runOptions)
     requireIndependent(`saga "${name}"`, runOptions)
-    checkCallOptions(node, subject, runOptions, runOptionNames)
+    checkCallOptions(node, subject, runOptions, taggedRunOptionNames)
     const id = runOptions?.id
-    return admit(() => defined.begin(input, id === undefined ? { isAwaited } : { id, isAwaited }))
+    const tags = parseTags(target.label, runOptions)
+    return admit(() => defined.begin(input, { id, tags, isAwaited }))
   }
   async function cancel(id: string, reason: string): Promise<boolean> {
     const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
@@ -352,7 +358,7 @@ function createMethods(
     async wait(id: string, waitOptions?: UntilOptions) {
       requireText('id', id, 200)
       requireWaitOptions(waitOptions)
-      checkCallOptions(node, subject, waitOptions, runOptionNames)
+      checkCallOptions(node, subject, waitOptions, taggedRunOptionNames)
       const { signal, until } = waitOptions ?? {}
       const engine = await limitCall(
         runtime,

@@ -5,6 +5,7 @@
 
 import { describeError, errorFields, errorMessage } from '../../../core/errors/describe-error.ts'
 import { shorten } from '../../../core/errors/shorten.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import type { Ownership } from '../../../core/primitives/decision/types.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 
@@ -15,6 +16,7 @@ export interface SagaState {
   readonly gid?: string
   readonly saga: string
   readonly version: number
+  readonly tags?: JobTags
   /** Absent if it is large: then it is kept apart, and `inputLength` says how long it is as JSON. */
   readonly input?: unknown
   readonly inputLength?: number

@@ -48,7 +48,7 @@ export function initialState(
   plan: SagaPlan,
   fields: Pick<
     SagaState,
-    'gid' | 'input' | 'inputLength' | 'checked' | 'traceparent' | 'tracestate'
+    'gid' | 'tags' | 'input' | 'inputLength' | 'checked' | 'traceparent' | 'tracestate'
   >,
   nowMs: number,
 ): SagaState {

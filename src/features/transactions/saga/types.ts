@@ -4,6 +4,7 @@
  */
 
 import type { Observer } from '../../../core/observability/observer.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import type { StopOptions } from '../../../core/ports/node.ts'
 import type { DecisionRunner } from '../../../core/primitives/decision/decision-runner.ts'
 import type { SagaDefinition } from './definition.ts'
@@ -104,7 +105,8 @@ export interface RunOptions {
   /** The caller is about to wait for the saga, so a stopping node still runs it. */
   readonly isAwaited?: boolean
   /** 1 to 200 characters. Makes it idempotent. Default: a random one, so a retry begins another. */
-  readonly id?: string
+  readonly id?: string | undefined
+  readonly tags?: JobTags | undefined
   readonly signal?: AbortSignal
 }
 

@@ -5,12 +5,10 @@
 import type { Observer } from '../../../core/observability/observer.ts'
 import type { DurableView, End } from '../../../core/ports/durable.ts'
 import type { DecisionRunner } from '../../../core/primitives/decision/decision-runner.ts'
-import { parkedWatch } from '../../../core/primitives/decision/parked-watch.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
-import type { Decision, Decisions } from '../../../core/primitives/decision/types.ts'
+import type { Decision } from '../../../core/primitives/decision/types.ts'
 import { jsonOf, restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
 import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
-import { toStepSummary } from '../steps/step-summary.ts'
 import type { DefinitionRegistry } from './definition-registry.ts'
 import {
   collectResults,
@@ -104,6 +102,17 @@ export function toSagaOutcome<Results>(
   return { status: 'completed', results: (state ? collectResults(state, read) : {}) as Results }
 }
 
+/** Set once an unfinished saga can only end one way. */
+export function sagaDecision({
+  direction,
+  shape,
+  steps,
+}: SagaState): DurableView<never>['decision'] {
+  if (direction === 'back') return 'rolled-back'
+  const pivot = steps[shape?.indexOf('p') ?? -1]
+  return pivot?.status === 'done' || pivot?.status === 'skipped' ? 'committed' : undefined
+}
+
 export function toDurableView<Results>(
   saga: StoredSaga,
   read: ResultReader = jsonOf,
@@ -124,13 +133,16 @@ export function toDurableView<Results>(
       }
     },
   )
+  const tags = saga.state?.tags
+  const common = { name, id, ...(tags && { tags }), steps: stepViews }
   if (saga.outcome === undefined) {
-    if (status !== 'parked' || parked === undefined)
-      return { name, id, status: 'running', steps: stepViews }
-    return { name, id, status, steps: stepViews, reason: parked.reason }
+    const decision = saga.state && sagaDecision(saga.state)
+    const open = { ...common, ...(decision && { decision }) }
+    if (status !== 'parked' || parked === undefined) return { ...open, status: 'running' }
+    return { ...open, status, reason: parked.reason }
   }
   const end = toEnd(toSagaOutcome<Results>(saga.outcome, saga.state, read))
-  return { name, id, status: 'ended', steps: stepViews, end }
+  return { ...common, status: 'ended', end }
 }
 
 /** Converts an outcome to the result type that all kinds of transaction share. */
@@ -179,83 +191,25 @@ function describeCause(cause: RollbackCause): string {
 }
 
 const snapshotMax = 100
-/** Ended sagas kept in memory, for the console. */
-const recentMax = 50
 
-/** What every viewer of the console may see. */
-function toSagaSummary(saga: Parameters<typeof toSagaView>[0]): object {
-  const { name, id, version, status, epoch, owner, cause, parked, steps, startedAtMs, endedAtMs } =
-    toSagaView(saga)
-  return {
-    name,
-    id,
-    version,
-    status,
-    epoch,
-    owner,
-    cause,
-    parked,
-    startedAtMs,
-    endedAtMs,
-    steps: steps.map(toStepSummary),
-  }
-}
-
-interface SnapshotSources {
-  readonly runner: DecisionRunner
-  readonly stored: Decisions
-  readonly registry: DefinitionRegistry
-}
-
-/** Publishes the snapshot `sagas`: what runs here, what has ended here lately, and what is parked. */
-export function publishSagaSnapshots(
+/** Publishes the snapshot `sagas`: what this process is running, and what it has passed over. @returns a function that withdraws it. */
+export function publishSagaSnapshot(
   observer: Observer,
-  { runner, stored, registry }: SnapshotSources,
-): { onFinished(ownership: SagaOwnership): void; withdraw(): void } {
-  const recent: StoredSaga[] = []
-  const parked = parkedWatch<SagaState | null, SagaEnd>(
-    stored,
-    sagaPrefix,
-    ({ outcome, state, epoch }) => outcome === undefined && parkedOf(state, epoch) !== undefined,
-  )
-  let isRereading = false
-
-  /** An operator, or another process, may have ended what was parked here. The next snapshot shows it. */
-  async function rereadParked(): Promise<void> {
-    isRereading = true
-    for (const last of recent.filter(({ outcome }) => outcome === undefined)) {
-      // The runner's poll reports an outage.
-      const decision = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
-      if (decision !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = decision
-    }
-    isRereading = false
-  }
-
-  return {
-    onFinished(ownership) {
-      const last = toStoredSaga(ownership)
-      parked.add(last)
-      recent.push(last)
-      if (recent.length > recentMax) recent.shift()
-    },
-    withdraw: observer.snapshot('sagas', () => {
-      if (!isRereading) void rereadParked()
-      const running = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
-      const older = parked.snapshot().filter(({ key }) => !recent.some((last) => last.key === key))
+  runner: DecisionRunner,
+  registry: DefinitionRegistry,
+): () => void {
+  return observer.snapshot('sagas', () => {
+    const owned = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
+    const running = owned.slice(0, snapshotMax).map((ownership) => {
+      const { name, id, version, status, steps } = toSagaView(ownership as SagaOwnership)
       return {
-        running: running
-          .slice(0, snapshotMax)
-          .map((ownership) => toSagaSummary(ownership as SagaOwnership)),
-        unclaimable: registry.unclaimable(),
-        recent: [...older, ...recent].map(toSagaSummary).reverse(),
+        name,
+        id,
+        version,
+        status,
+        steps: steps.map(({ name, status }) => ({ name, status })),
       }
-    }),
-  }
-}
-
-/** The last local state of a saga, for the console. */
-function toStoredSaga({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
-  const status = outcome === undefined ? 'open' : 'settled'
-  const last = { key, status, epoch, state, requests: [] } as const
-  return outcome === undefined ? last : { ...last, outcome }
+    })
+    return { running, unclaimable: registry.unclaimable() }
+  })
 }

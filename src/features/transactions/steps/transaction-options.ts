@@ -4,7 +4,9 @@
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireInteger, requireOptions, requireText } from '../../../core/options/arguments.ts'
 import { type OptionNames, optionNames } from '../../../core/options/option-names.ts'
-import type { BeginOptions, UntilOptions } from '../../../core/ports/durable.ts'
+import { requireTags } from '../../../core/options/tags.ts'
+import type { BeginOptions, TagOptions, UntilOptions } from '../../../core/ports/durable.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import type { Codec } from '../../../core/values/codec.ts'
 import { requireSchema, type Schema } from '../../../core/values/schema.ts'
 
@@ -74,11 +76,30 @@ export const retainedOptionNames: OptionNames = optionNames<RetainedOptions<unkn
   { ...transactionOptions, retainMs: true, codec: true },
   aliases,
 )
+const runOptions = { id: true, signal: true, until: true } as const
+const idAliases = {
+  key: 'id',
+  workflowId: 'id',
+  workflowID: 'id',
+  idempotencyKey: 'id',
+  jobId: 'id',
+} as const
 /** `begin` and `wait` take them too, so that one object serves all three. */
 export const runOptionNames: OptionNames = optionNames<BeginOptions & UntilOptions>(
-  { id: true, signal: true, until: true },
-  { key: 'id', workflowId: 'id', workflowID: 'id', idempotencyKey: 'id', jobId: 'id' },
+  runOptions,
+  idAliases,
 )
+/** For the transactions that are stored. */
+export const taggedRunOptionNames: OptionNames = optionNames<
+  BeginOptions & TagOptions & UntilOptions
+>({ ...runOptions, tags: true }, idAliases)
+
+/** Copies them, because the caller may change the object while its call waits. @returns `undefined` for none. */
+export function parseTags(label: string, options: TagOptions | undefined): JobTags | undefined {
+  if (options?.tags === undefined) return undefined
+  requireTags(`tags of ${label}`, options.tags)
+  return Object.keys(options.tags).length === 0 ? undefined : { ...options.tags }
+}
 
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]*$/
 

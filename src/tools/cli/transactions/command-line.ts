@@ -101,7 +101,7 @@ export const transactionCommands: readonly Command[] = [
       reason: required(text('TEXT', 500), 'the reason, which is stored with the outcome'),
     },
     run: async (values, [name = '', id = '']) =>
-      (await load()).act({ ...values, action: 'rollBack', name, id }),
+      (await load()).act({ ...values, action: 'roll-back', name, id }),
   }),
   command({
     name: 'transactions force',

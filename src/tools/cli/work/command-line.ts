@@ -23,7 +23,7 @@ const filter = {
   ),
   until: optional(text('TIME', 50), 'only up to this time'),
   text: optional(text('TEXT', 512), 'only entries whose id, summary or error contains this'),
-  tags: optional(tags, 'only jobs or runs that have all of these tags'),
+  tags: optional(tags, 'only jobs, runs or transactions that have all of these tags'),
   group: optional(text('GROUP', 200), 'only jobs or runs of exactly this group'),
   input: optional(text('TEXT', 512), 'only jobs or runs whose input contains this'),
 }
@@ -34,6 +34,10 @@ const kind: Operand = {
 const name: Operand = { name: 'NAME', about: 'the name of the job, queue, saga, …' }
 const ids: Operand = { name: 'ID', about: 'up to 1,000 ids', count: 'any' }
 const reason = required(text('TEXT', 500), 'why, for the history and the log of actions')
+const revision = optional(
+  text('REVISION', 200),
+  'with one id: only the entry that still has this revision, as "work list --json" prints it',
+)
 const load = () => import('./work.ts')
 
 const entriesCommand = (
@@ -44,9 +48,9 @@ const entriesCommand = (
   command({
     name: `work ${action}`,
     about,
-    notes: `It acts on the ids, or on all entries that match --status. ${storeNotes}`,
+    notes: `It acts on the ids, or on all entries that match --status. With ids and --status, it skips an id that has another status. ${storeNotes}`,
     operands: [kind, name, ids],
-    options: { ...common, ...filter, ...extraOptions },
+    options: { ...common, ...filter, revision, ...extraOptions },
     run: async (values, [kind = '', name = '', ...ids]) =>
       (await load()).act({ ...values, action, kind, name, ids }),
   })
@@ -89,7 +93,8 @@ export const workCommands: readonly Command[] = [
     operands: [
       {
         name: 'ID',
-        about: 'the id of a job, run, message, saga or webhook, or the key of a schedule',
+        about:
+          'the id of a job, run, message, saga or webhook, the key of a schedule, the value of a tag of a transaction, or a tag as NAME=VALUE',
       },
     ],
     options: common,
@@ -109,7 +114,10 @@ export const workCommands: readonly Command[] = [
   }),
   entriesCommand('retry', 'Retries failed jobs, runs and sagas, and redrives dead letters.'),
   entriesCommand('cancel', 'Cancels work that has not ended.'),
-  entriesCommand('discard', 'Deletes ended work and dead letters.'),
+  entriesCommand(
+    'discard',
+    'Deletes ended work and dead letters. A transaction keeps its outcome.',
+  ),
   entriesCommand('run-now', 'Starts delayed jobs and runs, or one run of a schedule, now.'),
   entriesCommand('run-again', 'Begins a copy of ended jobs and runs, under a new id.'),
   entriesCommand('reschedule', 'Changes the time or priority of delayed and waiting jobs.', {

@@ -10,13 +10,19 @@ import { parseInstant } from '../../../core/runtime/text/instant.ts'
 import { requireAdmin } from '../../../features/jobs/core/options.ts'
 import { listLiveWorkers } from '../../../features/jobs/core/worker/presence.ts'
 import { createStoredWork, type StoredWork } from '../../console/work/stored-work.ts'
-import { findStore } from '../../console/work/stores.ts'
-import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/types.ts'
+import type {
+  WorkAction,
+  WorkFilter,
+  WorkKind,
+  WorkRef,
+  WorkTarget,
+} from '../../console/work/types.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { printErrorLine, printText } from '../command-line/output.ts'
-import { openNode, operatorName } from '../store/open-node.ts'
+import { openNode } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { formatDetail, formatEntry, formatWorker } from './format.ts'
+import { formatCounts, formatDetail, formatEntry, formatName, formatWorker } from './format.ts'
+import { applyToEnd, listEntries } from './pages.ts'
 
 interface Request extends StoreValues {
   readonly json: boolean
@@ -32,7 +38,7 @@ interface NameRequest
 
 interface ActRequest
   extends NameRequest,
-    Partial<Record<'at' | 'signal' | 'reason', string | undefined>> {
+    Partial<Record<'at' | 'signal' | 'reason' | 'revision', string | undefined>> {
   readonly action: WorkAction
   readonly ids?: readonly string[]
   readonly priority?: number | undefined
@@ -54,10 +60,6 @@ function print({ json }: Request, value: object, text: string): void {
 function warn(text: string, exitCode: number): number {
   printErrorLine(`holdfast: ${text}`)
   return exitCode
-}
-
-function warnUnsearched(count = 0): void {
-  if (count > 0) warn(`inputs that could not be searched, and are left out: ${count}`, 0)
 }
 
 const unitsMs = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
@@ -85,16 +87,14 @@ function toFilter(request: NameRequest, status: string): WorkFilter {
 const otherEngineHint = 'for work on another engine, add --queues, --jobs or --database'
 
 /** A misspelt name must not look like an empty one. A broker cannot tell, and lists only dead letters. */
-async function requireName(work: StoredWork, node: HoldfastNode, { kind, name }: NameRequest) {
+async function requireName(work: StoredWork, { kind, name }: NameRequest) {
   requireOneOf('KIND', kind as WorkKind, work.kinds)
   const overview = await work.names(kind as WorkKind)
   const storedNames = overview.names.map((item) => item.name)
   if (storedNames.includes(name)) return { ...overview, none: 'there is none' }
-  const queues = kind === 'message' ? await findStore(node, 'queues') : undefined
-  if (queues !== undefined && queues.admin === undefined) {
-    const statuses = overview.statuses.filter(({ status }) => status === 'dead')
+  if (overview.isBroker) {
     const none = `there is no dead letter, or no queue named ${shownValue(name)}; a queue in the option existing needs --engine`
-    return { ...overview, statuses, none }
+    return { ...overview, none }
   }
   const others =
     storedNames.length === 0
@@ -106,12 +106,9 @@ async function requireName(work: StoredWork, node: HoldfastNode, { kind, name }:
 export function names(request: Request): Promise<number> {
   return withWork(request, async (work) => {
     for (const kind of work.kinds) {
-      for (const { health: _, ...item } of (await work.names(kind)).names) {
-        const counts = Object.entries(item.counts).flatMap(([status, count]) =>
-          count > 0 ? `${count}${item.isPartial ? '+' : ''} ${status}` : [],
-        )
-        const state = [...counts, ...(item.isPaused ? ['paused'] : [])].join(', ')
-        print(request, { kind, ...item }, `${kind}  ${item.name}  ${state}`.trimEnd())
+      for (const named of (await work.names(kind)).names) {
+        const { health: _, ...item } = named
+        print(request, { kind, ...item }, formatName(kind, named))
       }
     }
     return 0
@@ -119,46 +116,51 @@ export function names(request: Request): Promise<number> {
 }
 
 export function list(request: NameRequest & { readonly limit: number }): Promise<number> {
-  return withWork(request, async (work, node) => {
-    const { kind, statuses, none } = await requireName(work, node, request)
-    let remaining = request.limit
-    for (const status of request.status ? [request.status] : statuses.map((item) => item.status)) {
-      const filter = toFilter(request, status)
-      let after: string | undefined
-      do {
-        const limit = Math.min(remaining + 1, 1_000)
-        const page = await work.list(kind, request.name, { ...filter, after, limit })
-        warnUnsearched(page.progress?.unsearched)
-        for (const entry of page.entries) {
-          if (remaining-- === 0) return warn('there are more; raise --limit, or filter them', 0)
-          print(request, entry, formatEntry(entry))
-        }
-        after = page.next
-      } while (after !== undefined)
+  return withWork(request, async (work) => {
+    const { name, status, limit } = request
+    const { kind, statuses, none } = await requireName(work, request)
+    const chosen = status ? [status] : statuses.map((item) => item.status)
+    const filters = chosen.map((item) => toFilter(request, item))
+    let count = 0
+    for await (const entry of listEntries(
+      work,
+      { kind, name },
+      filters,
+      Math.min(limit + 1, 1_000),
+    )) {
+      if (count === limit) return warn('there are more; raise --limit, or filter them', 0)
+      print(request, entry, formatEntry(entry))
+      count += 1
     }
-    return remaining === request.limit ? warn(none, 0) : 0
+    return count === 0 ? warn(none, 0) : 0
   })
 }
 
 export function show(request: Request, id: string): Promise<number> {
   return withWork(request, async (work) => {
-    const { entries, failures } = await work.find(id)
-    for (const { kind, name } of entries) {
-      const detail = await work.show(kind, name, id)
+    const { entries, tagged = [], failures } = await work.find(id)
+    const newest = tagged.flatMap(({ kind, name, newest }) =>
+      newest.map(({ id }) => ({ kind, name, id })),
+    )
+    const found: readonly (WorkRef & { readonly id: string })[] = [...entries, ...newest]
+    for (const entry of found) {
+      const detail = await work.show(entry.kind, entry.name, entry.id, entry.revision)
       if (detail !== undefined) print(request, detail, formatDetail(detail))
     }
+    for (const { kind, name, count, newest } of tagged)
+      if (count > newest.length)
+        warn(`${count} entries of ${kind} ${name} have this tag; "work list --tags" lists all`, 0)
     for (const { kind, message } of failures) warn(`${kind} was not searched: ${message}`, 0)
     if (failures.length > 0) return exitCodeOf.unknown
-    return entries.length > 0
-      ? 0
-      : warn(`there is no work with the id ${shownValue(id)}; ${otherEngineHint}`, 1)
+    if (found.length + tagged.length > 0) return 0
+    return warn(`there is no work with the id ${shownValue(id)}; ${otherEngineHint}`, 1)
   })
 }
 
 export function workers(request: NameRequest): Promise<number> {
   requireOneOf('KIND', request.kind, ['job', 'workflow'])
   return withWork(request, async (work, node) => {
-    await requireName(work, node, request)
+    await requireName(work, request)
     const admin = requireAdmin(await node.port('jobs'), 'holdfast work workers')
     const liveWorkers = await listLiveWorkers(node, admin, request.name)
     for (const worker of liveWorkers) print(request, worker, formatWorker(worker))
@@ -166,42 +168,30 @@ export function workers(request: NameRequest): Promise<number> {
   })
 }
 
-export function act(request: ActRequest): Promise<number> {
-  const { action, name, ids, status, since, until, text, tags, group, input, reason, priority } =
-    request
-  if (
-    ids !== undefined &&
-    (ids.length > 0 ? (status ?? since ?? until ?? text ?? tags ?? group ?? input) : !status)
-  ) {
+function toTarget(request: ActRequest): WorkTarget {
+  const { action, ids, revision, status, since, until, text, tags, group, input } = request
+  if (ids === undefined) return {}
+  const hasConditions = (since ?? until ?? text ?? tags ?? group ?? input) !== undefined
+  if (ids.length > 0 ? hasConditions : status === undefined)
     throw new InvalidArgumentError(`${action} takes either ids, or --status with other filters`)
-  }
-  const target = ids?.length ? { ids } : status ? { filter: toFilter(request, status) } : {}
+  if (revision !== undefined && (ids.length !== 1 || status !== undefined))
+    throw new InvalidArgumentError('--revision takes one id, and no --status')
+  if (ids.length === 0) return { filter: toFilter(request, status as string) }
+  const shown = revision ?? status
+  return { ids, revisions: shown === undefined ? undefined : ids.map(() => shown) }
+}
+
+export function act(request: ActRequest): Promise<number> {
+  const { action, name, reason, priority } = request
+  const target = toTarget(request)
   const signal = request.signal ? { name: request.signal, payload: request.payload } : undefined
   const details = { reason, signal, priority, dueAtMs: parseTime('--at', request.at, 1) }
-  const user = operatorName()
-  return withWork(request, async (work, node) => {
-    const { kind } = await requireName(work, node, request)
-    const total = { applied: 0, skipped: 0 }
-    for (let after: string | undefined; ; ) {
-      const result = await work
-        .act({ kind, name, action, ...target, ...details, after }, user)
-        .catch((error) => {
-          if (total.applied > 0) warn(`${action}: ${total.applied} applied before this failure`, 0)
-          throw error
-        })
-      const { failure, next } = result
-      warnUnsearched(result.unsearched)
-      total.applied += result.applied
-      total.skipped += result.skipped
-      after = next
-      if (after !== undefined && failure === undefined) continue
-      const counts = `${action}: ${total.applied} applied, ${total.skipped} skipped`
-      print(request, { ...total, failure }, counts)
-      if (failure !== undefined) return warn(failure.message, exitCodeOf[failure.outcome])
-      const hasSkippedIds = 'ids' in target && total.skipped > 0
-      return hasSkippedIds
-        ? warn(`a skipped id is absent, or its status allows no ${action}`, 1)
-        : 0
-    }
+  return withWork(request, async (work) => {
+    const { kind } = await requireName(work, request)
+    const result = await applyToEnd(work, { kind, name, action, ...target, ...details })
+    const { failure, skipped } = result
+    print(request, result, `${action}: ${formatCounts(result)}`)
+    if (failure !== undefined) return warn(failure.message, exitCodeOf[failure.outcome])
+    return target.ids !== undefined && skipped > 0 ? 1 : 0
   })
 }

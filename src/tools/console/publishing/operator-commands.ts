@@ -1,15 +1,10 @@
 /**
- * An operator's commands on a node: parked transactions, rollouts, jobs, quarantines, dead letters, configuration, leases, caches, consumers and services.
+ * An operator's commands on a node: rollouts, jobs, quarantines, configuration, leases, caches, consumers and services.
  * Each uses the feature's own methods, with their checks. A feature is loaded when its command is first run.
  */
 
 import { InvalidArgumentError, refuse } from '../../../core/errors/errors.ts'
-import {
-  requireList,
-  requireObject,
-  requireOneOf,
-  requireText,
-} from '../../../core/options/arguments.ts'
+import { requireObject, requireOneOf, requireText } from '../../../core/options/arguments.ts'
 import type { Durable } from '../../../core/ports/durable.ts'
 import type { HoldfastNode, Pausable } from '../../../core/ports/node.ts'
 import { isPlainJson } from '../../../core/values/json/encode.ts'
@@ -19,32 +14,14 @@ import { reservedPrefix } from '../../../features/caches/entries/keys.ts'
 import { readHotKeys, type WithHotKeys } from '../../../features/caches/monitoring/section.ts'
 import type { Configuration } from '../../../features/coordination/configuration/configuration.ts'
 import type { Candidate } from '../../../features/coordination/election/candidate.ts'
-import type { Queue } from '../../../features/messaging/queue/queue.ts'
 import { evictLease } from '../work/locks/reader.ts'
 import { fromPlainJson, toPlainJson } from '../work/values.ts'
-import type { DeadLetterSummary, ListedHotKey, NodeInfo } from './sections.ts'
+import type { ListedHotKey, NodeInfo } from './sections.ts'
 
 type Commands = Readonly<Record<string, (node: HoldfastNode, input: never) => Promise<unknown>>>
 
-interface LetterPage {
-  readonly name: string
-  readonly after?: string
-}
-
-const lettersMax = 50
-const loadTransactions = () =>
-  import('../../../features/transactions/find-transactions/stored-transactions.ts')
-
 /** These return user data, so they also need `act` access. */
 const readCommands: Commands = {
-  'transactions/input': async (node, input) =>
-    (await loadTransactions()).readStoredInput(node, input),
-  async 'dead-letters/body'(node, input: LetterPage & { readonly position: string }) {
-    for await (const { position, payload, headers } of readLetterPage(node, input)) {
-      if (position === input.position) return { payload, headers }
-    }
-    throw refuse('this dead letter is no longer there')
-  },
   async 'caches/hot-keys/list'(node, { name }: { readonly name: string }) {
     const hotKeys = requirePart<WithHotKeys>(node, 'cache', name)[readHotKeys]()
     return hotKeys.map(({ key, reads }): ListedHotKey => {
@@ -86,10 +63,6 @@ const writeCommands: Commands = {
     if (!(await evictLease(node, { lease: name, token: token ?? '' })))
       throw refuse('that holder has it no longer')
   },
-  async 'transactions/operate'(node, input) {
-    if (await (await loadTransactions()).runOperatorAction(node, input)) return
-    throw refuse('it is not parked at this step; nothing was changed')
-  },
   async 'rollouts/operate'(node, input) {
     const { operateRollout } = await import(
       '../../../features/services/rollout/operator-actions.ts'
@@ -104,10 +77,6 @@ const writeCommands: Commands = {
   async 'workloads/resume'(node, { name }: { readonly name: string }) {
     requireText('name of the workload', name, 100)
     await (await import('../../../features/workloads/workload/status.ts')).endQuarantine(node, name)
-  },
-  async 'dead-letters/redrive'(node, { name, ids }: { name: string; ids: string[] | 'all' }) {
-    if (ids !== 'all') requireList('ids', ids, 1_000)
-    return findLetterOwner(node, name).redrive(ids)
   },
   'configurations/replace': async (
     node,
@@ -131,9 +100,6 @@ export function offerOperatorCommands(node: HoldfastNode): (() => void)[] {
   const { observer, runtime, release } = node
   return [
     observer.snapshot('node', (): NodeInfo => ({ machine: runtime.identity.machine, release })),
-    observer.command('dead-letters/list', { access: 'view' }, (input) =>
-      listLetters(node, Object(input)),
-    ),
     ...Object.entries({ ...readCommands, ...writeCommands }).map(([command, run]) =>
       observer.command(command, { access: 'act' }, async (input) => {
         requireObject(`input of "${command}"`, input as object)
@@ -144,30 +110,6 @@ export function offerOperatorCommands(node: HoldfastNode): (() => void)[] {
       }),
     ),
   ]
-}
-
-async function listLetters(node: HoldfastNode, page: LetterPage): Promise<DeadLetterSummary[]> {
-  const letters: DeadLetterSummary[] = []
-  for await (const { id, reason, attempts, diedAt, position } of readLetterPage(node, page)) {
-    letters.push({ id, reason, attempts, position, diedAtMs: diedAt.getTime() })
-  }
-  return letters
-}
-
-function readLetterPage(node: HoldfastNode, { name, after }: LetterPage) {
-  return findLetterOwner(node, name).deadLetters({ limit: lettersMax, ...(after ? { after } : {}) })
-}
-
-/** A consumer group stores its dead letters in a queue, but only the group can redrive them. */
-function findLetterOwner(
-  node: HoldfastNode,
-  name: string,
-): Pick<Queue<unknown>, 'deadLetters' | 'redrive'> {
-  requireText('name of the queue', name, 200)
-  const group = name.replace(/\.dead$/, '')
-  return group !== name && node.findPart('group', group)
-    ? requirePart(node, 'group', group)
-    : requirePart(node, 'queue', name)
 }
 
 function requirePart<Feature>(node: HoldfastNode, kind: string, name: string): Feature {

@@ -48,15 +48,6 @@ export interface NodeInfo {
   readonly release: string | undefined
 }
 
-/** The command `dead-letters/list` returns these. */
-export interface DeadLetterSummary {
-  readonly id: string
-  readonly reason: string
-  readonly attempts: number
-  readonly diedAtMs: number
-  readonly position: string
-}
-
 /** The command `caches/hot-keys/list` returns these, for the last 30 to 60 seconds. */
 export interface ListedHotKey {
   readonly key: string

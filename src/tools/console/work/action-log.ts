@@ -25,8 +25,8 @@ export interface ActionIntent {
 }
 
 export interface ActionResult {
-  /** `partly-applied`: some entries were changed before it failed. */
-  readonly outcome: 'applied' | 'partly-applied' | Outcome
+  /** `requested`: a process had yet to carry it out. `partly-applied`: some entries were changed before it failed. */
+  readonly outcome: 'applied' | 'requested' | 'partly-applied' | Outcome
   readonly applied?: number | undefined
   readonly skipped?: number | undefined
   readonly error?: string | undefined

@@ -1,15 +1,16 @@
 /**
  * Applies an action to given ids, or to all entries that match a filter, in batches.
  */
-import { InvalidArgumentError, outcomeOf } from '../../../core/errors/errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { commandFailure } from '../../../core/observability/publications.ts'
-import { createMatcher } from './search/search.ts'
-import type { WorkActResult, WorkPage, WorkQuery, WorkTarget } from './types.ts'
+import { addResults, noResult, SkipError, toResult, type Verdict } from './results.ts'
+import { createMatcher, digestOf } from './search/search.ts'
+import type { Selected, WorkActResult, WorkPage, WorkQuery, WorkTarget } from './types.ts'
 
 export interface BatchOptions {
   list(query: WorkQuery): Promise<WorkPage>
-  /** @param ids 1 to 200. @returns how many it changed. */
-  apply(ids: readonly string[]): Promise<number>
+  /** @param batch 1 to 200 entries. Those of a filter have the revision with which they were listed. */
+  apply(batch: readonly Selected[]): Promise<WorkActResult>
   /** Ends a call on a filter early. */
   isLate?(): boolean
   /** Whether another call could continue from this cursor. */
@@ -20,6 +21,12 @@ const batchSize = 200
 /** Limits one call, so that it responds before a proxy times out. */
 const batchesMax = 10
 
+/** The entries that `ids` and `revisions` name, each once. */
+export function listSelected({ ids = [], revisions }: WorkTarget): Selected[] {
+  const all = ids.map((id, at) => ({ id, revision: revisions?.[at] }))
+  return [...new Map(all.map((item) => [`${item.revision} ${item.id}`, item])).values()]
+}
+
 /** Counts what was applied, also if a later batch fails. Throws only if the target names no entries. */
 export async function applyInBatches(
   target: WorkTarget,
@@ -29,76 +36,53 @@ export async function applyInBatches(
   const { ids, filter, countMax = Number.POSITIVE_INFINITY } = target
   if (ids === undefined && filter === undefined)
     throw new InvalidArgumentError('this action has no target; expected ids or a filter')
-  const counts: { applied: number; skipped: number; unsearched?: number } = {
-    applied: 0,
-    skipped: 0,
-  }
-  let next = target.after
-
-  async function applyTo(batch: readonly string[]): Promise<void> {
-    if (batch.length === 0) return
-    const applied = await apply(batch).catch((error: unknown) => {
-      if (!(error instanceof BatchFailure)) throw error
-      counts.applied += error.applied
-      counts.skipped += Math.max(0, batch.length - error.applied - error.failed)
-      throw error.cause
-    })
-    counts.applied += applied
-    counts.skipped += Math.max(0, batch.length - applied)
-  }
-
+  let total = noResult
   try {
     if (filter === undefined) {
-      const unique = [...new Set(ids)]
-      for (let at = 0; at < unique.length; at += batchSize)
-        await applyTo(unique.slice(at, at + batchSize))
-      return counts
+      const selected = listSelected(target)
+      for (let at = 0; at < selected.length && !total.failure; at += batchSize)
+        total = addResults(total, await apply(selected.slice(at, at + batchSize)))
+      return total
     }
+    const confirmed = target.digests && new Set(target.digests)
+    let after = target.after
     for (let batch = 1; ; batch += 1) {
-      const page = await list({ ...filter, after: next, limit: batchSize })
-      const unsearched = page.progress?.unsearched
-      if (unsearched) counts.unsearched = (counts.unsearched ?? 0) + unsearched
-      const remaining = countMax - counts.applied - counts.skipped
-      const matches = page.entries.filter(createMatcher(filter)).slice(0, remaining)
-      await applyTo(matches.map(({ id }) => id))
-      next = matches.length === remaining ? undefined : page.next
-      if (next === undefined) break
-      if ((batch >= batchesMax || isLate?.()) && canStopAt?.(next) !== false) break
+      const page = await list({ ...filter, after, limit: batchSize })
+      total = addResults(total, { ...noResult, unsearched: page.progress?.unsearched })
+      const remaining = countMax - total.applied - total.skipped
+      const matches = page.entries
+        .filter(createMatcher(filter))
+        .filter((entry) => confirmed?.has(digestOf(entry)) !== false)
+        .slice(0, remaining)
+      if (matches.length > 0) total = addResults(total, await apply(matches))
+      if (total.failure || matches.length === remaining || page.next === undefined) return total
+      after = page.next
+      const isLong = batch >= batchesMax || isLate?.()
+      if (isLong && canStopAt?.(after) !== false) return { ...total, next: after }
     }
-    return { ...counts, next }
   } catch (error) {
-    return { ...counts, failure: commandFailure(error).error }
+    return { ...total, failure: commandFailure(error).error }
   }
 }
 
-class BatchFailure extends Error {
-  readonly applied: number
-  readonly failed: number
-
-  constructor(applied: number, failed: number, cause: unknown) {
-    super('a batch was applied in part', { cause })
-    this.applied = applied
-    this.failed = failed
-  }
-}
-
-/**
- * Changes the entries individually and concurrently. If some fail, `applyInBatches` still counts the others.
- * @param apply returns whether it changed the entry.
- */
-export async function applyEach<Item>(
+/** Changes the entries individually and concurrently. If some fail, the others are still counted. */
+export async function applyEach<Item extends { readonly id: string }>(
   items: readonly Item[],
-  apply: (item: Item) => Promise<boolean>,
-): Promise<number> {
-  const results = await Promise.allSettled(items.map(apply))
-  const applied = results.filter((result) => result.status === 'fulfilled' && result.value).length
-  const errors = results.flatMap((result): unknown[] =>
-    result.status === 'rejected' ? [result.reason] : [],
-  )
-  if (errors.length === 0) return applied
-  throw new BatchFailure(
-    applied,
-    errors.length,
-    errors.find((error) => outcomeOf(error) === 'unknown') ?? errors[0],
-  )
+  apply: (item: Item) => Promise<Verdict>,
+): Promise<WorkActResult> {
+  const results = items.map(async (item): Promise<WorkActResult> => {
+    try {
+      return toResult(item.id, await apply(item))
+    } catch (error) {
+      if (error instanceof SkipError) return toResult(item.id, error.verdict)
+      return { ...noResult, failure: commandFailure(error).error }
+    }
+  })
+  return (await Promise.all(results)).reduce(addResults, noResult)
 }
+
+/** The result for a name that the store does not have. */
+export const skipAll = (target: WorkTarget, verdict: Verdict): WorkActResult =>
+  listSelected(target)
+    .map(({ id }) => toResult(id, verdict))
+    .reduce(addResults, noResult)

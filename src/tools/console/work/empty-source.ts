@@ -1,6 +1,8 @@
 /**
  * The source of a kind for which the node has no engine.
  */
+import { skipAll } from './batches.ts'
+import { gone } from './results.ts'
 import type { WorkSource, WorkStatus } from './types.ts'
 
 export const emptySource = (statuses: readonly WorkStatus[]): WorkSource => ({
@@ -9,5 +11,5 @@ export const emptySource = (statuses: readonly WorkStatus[]): WorkSource => ({
   list: async () => ({ entries: [] }),
   find: async () => [],
   show: async () => undefined,
-  act: async (_name, _action, { ids = [] }) => ({ applied: 0, skipped: ids.length }),
+  act: async (_name, _action, target) => skipAll(target, gone),
 })

@@ -2,6 +2,8 @@
  * Hides the work of other namespaces. A store that lists the queues of `shop` also finds those of `shop:eu`.
  */
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { skipAll } from './batches.ts'
+import { gone } from './results.ts'
 import type { WorkSource } from './types.ts'
 
 export function withNamespaceFilter(
@@ -22,10 +24,9 @@ export function withNamespaceFilter(
     find: async (id) => dropForeign(await source.find(id)),
     list: async (name, query) =>
       (await isForeign(name)) ? { entries: [] } : source.list(name, query),
-    show: async (name, id) => ((await isForeign(name)) ? undefined : source.show(name, id)),
+    show: async (name, id, revision) =>
+      (await isForeign(name)) ? undefined : source.show(name, id, revision),
     act: async (name, action, target) =>
-      (await isForeign(name))
-        ? { applied: 0, skipped: target.ids?.length ?? 0 }
-        : source.act(name, action, target),
+      (await isForeign(name)) ? skipAll(target, gone) : source.act(name, action, target),
   }
 }

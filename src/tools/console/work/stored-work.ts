@@ -12,9 +12,9 @@ import {
   requireOneOf,
   requireText,
 } from '../../../core/options/arguments.ts'
+import { requireTags } from '../../../core/options/tags.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { historyPeriods } from '../../../features/jobs/core/history/reader.ts'
-import { requireTags } from '../../../features/jobs/core/options.ts'
 import { type ActionLog, type ActionResult, createActionLog } from './action-log.ts'
 import type { WorkForms } from './forms/types.ts'
 import type { WorkWorker } from './health/types.ts'
@@ -24,7 +24,7 @@ import type { StoredLocks } from './locks/types.ts'
 import { createOperatorRules } from './rules/operator-rules.ts'
 import type { OperatorRules } from './rules/types.ts'
 import { patternLengthMax } from './search/error-pattern.ts'
-import { anyStatus } from './search/report.ts'
+import { anyStatus, digestsMax } from './search/report.ts'
 import { searchPage } from './search/search.ts'
 import { parseTag, type TaggedWork } from './search/tag-text.ts'
 import { type WorkSources, workSources } from './sources.ts'
@@ -47,6 +47,7 @@ export interface KindNames {
   readonly kind: WorkKind
   readonly statuses: readonly WorkStatus[]
   readonly names: readonly WorkName[]
+  readonly isBroker?: boolean | undefined
 }
 
 export interface FindResult {
@@ -71,9 +72,9 @@ export interface StoredWork extends WorkForms {
   names(kind: WorkKind): Promise<KindNames>
   list(kind: WorkKind, name: string, query: WorkQuery): Promise<WorkPage>
   history(kind: WorkKind, query: HistoryQuery): Promise<readonly WorkHistory[]>
-  /** Searches every kind for exactly this id, and jobs and runs also for a tag such as `customer=c7`. */
+  /** Searches every kind for exactly this id, and jobs, runs and transactions also for a tag such as `customer=c7`. */
   find(id: string): Promise<FindResult>
-  show(kind: WorkKind, name: string, id: string): Promise<WorkDetail | undefined>
+  show(kind: WorkKind, name: string, id: string, revision?: string): Promise<WorkDetail | undefined>
   /** Lists the workers of one job or workflow name, or of all names. */
   workers(name?: string): Promise<readonly WorkWorker[]>
   /** @param user the operator's name, for the action log. */
@@ -123,7 +124,8 @@ export function createStoredWork(
     submit: async (request, user) => (await loadForms()).submit(request, user),
     async names(kind) {
       const source = await getSource(kind)
-      return { kind, statuses: source.statuses, names: await source.names() }
+      const { statuses, isBroker } = source
+      return { kind, statuses, names: await source.names(), ...(isBroker && { isBroker }) }
     },
     async list(kind, name, query) {
       const source = await getSource(kind)
@@ -162,11 +164,12 @@ export function createStoredWork(
       })
       return { entries: (await Promise.all(lookups)).flat(), failures, ...(tags && { tagged }) }
     },
-    async show(kind, name, id) {
+    async show(kind, name, id, revision) {
       const source = await getSource(kind)
       requireKey('name', name)
       requireKey('id', id)
-      return source.show(name, id)
+      if (revision !== undefined) requireKey('revision', revision)
+      return source.show(name, id, revision)
     },
     async act(request, user) {
       // Its `signal` is not an AbortSignal.
@@ -195,11 +198,12 @@ export function createStoredWork(
 }
 
 function toLogResult(
-  { applied, skipped, failure }: WorkActResult,
+  { applied, requested, skipped, failure }: WorkActResult,
   { input }: WorkTarget,
 ): ActionResult {
+  if (failure === undefined && applied === 0) return { outcome: 'not-applied', applied, skipped }
   if (failure === undefined)
-    return { outcome: applied > 0 ? 'applied' : 'not-applied', applied, skipped }
+    return { outcome: requested === applied ? 'requested' : 'applied', applied, skipped }
   const outcome = applied > 0 ? 'partly-applied' : failure.outcome
   // Viewers read the log, and an error can name the members of the input.
   const mayQuote = input !== undefined && failure.outcome === 'invalid'
@@ -216,6 +220,11 @@ function validateTarget(source: WorkSource, request: ActRequest): WorkTarget {
     throw new InvalidArgumentError('the action has ids and a filter; expected one of them')
   if (ids !== undefined) requireList('ids', ids, 1_000)
   for (const id of ids ?? []) requireKey('id', id)
+  const { revisions, digests } = request
+  if (revisions !== undefined) requireKeys('revisions', revisions, 1_000)
+  if (revisions !== undefined && revisions.length !== ids?.length)
+    throw new InvalidArgumentError('revisions do not match the ids; expected one for each')
+  if (digests !== undefined) requireKeys('digests', digests, digestsMax)
   if (filter !== undefined) requireFilter(kind, source, filter)
   if (filter?.status === anyStatus)
     throw new InvalidArgumentError('the action is on all statuses; expected one status')
@@ -226,6 +235,8 @@ function validateTarget(source: WorkSource, request: ActRequest): WorkTarget {
   if (action === 'signal') requireKey('name of the signal', signal?.name as string)
   return {
     ids,
+    revisions,
+    digests,
     after,
     countMax,
     input,
@@ -240,6 +251,7 @@ function validateTarget(source: WorkSource, request: ActRequest): WorkTarget {
       group: filter.group,
       input: filter.input,
       error: filter.error,
+      isExhaustive: filter.isExhaustive,
     },
     ...(action === 'reschedule' && { dueAtMs, priority }),
     signal: action === 'signal' ? signal : undefined,
@@ -263,11 +275,16 @@ function requireFilter(kind: WorkKind, source: WorkSource, filter: WorkFilter): 
       `the kind ${kind} has no filter by group or input; expected job or workflow`,
     )
   if (tags === undefined) return
-  if (kind !== 'job' && kind !== 'workflow')
-    throw new InvalidArgumentError(`the kind ${kind} has no tags; expected job or workflow`)
+  if (kind !== 'job' && kind !== 'workflow' && kind !== 'saga')
+    throw new InvalidArgumentError(`the kind ${kind} has no tags; expected job, workflow or saga`)
   requireTags('tags', tags)
   if (Object.keys(tags).length === 0)
     throw new InvalidArgumentError('tags is empty; expected at least one pair')
+}
+
+function requireKeys(subject: string, values: readonly string[], countMax: number): void {
+  requireList(subject, values, countMax)
+  for (const value of values) requireKey(`one of the ${subject}`, value)
 }
 
 function requireKey(subject: string, value: string, lengthMax = textLengthMax): void {

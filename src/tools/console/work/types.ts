@@ -7,6 +7,8 @@
 
 import type { CommandFailure } from '../../../core/observability/publications.ts'
 import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
+import type { StepFailure } from '../../../core/primitives/decision/attention/attention.ts'
+import type { TransactionView } from '../../../features/transactions/find-transactions/find-transactions.ts'
 import type { WorkHealth } from './health/types.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
 import type { ForkPoint, RunActivity, RunDifference, RunStreams } from './runs/types.ts'
@@ -44,13 +46,16 @@ export interface WorkSource {
   readonly statuses: readonly WorkStatus[]
   /** Its `list` applies every field of a filter, and accepts `anyStatus`. Otherwise `searchPage` applies `text` and `error`. */
   readonly isSearchable?: true
+  /** A broker, which can list neither its queues nor anything but dead letters. */
+  readonly isBroker?: boolean
   /** Empty if the store has none, or if the node has no engine for this kind. */
   names(): Promise<readonly WorkName[]>
   list(name: string, query: WorkQuery): Promise<WorkPage>
-  /** The entries of every name that have exactly this id. */
+  /** The entries of every name that have exactly this id. Transactions are also found by the value of a tag. */
   find(id: string): Promise<readonly WorkEntry[]>
   findTagged?(tags: Readonly<Record<string, string>>): Promise<readonly TaggedWork[]>
-  show(name: string, id: string): Promise<WorkDetail | undefined>
+  /** @param revision chooses among entries that share the id. */
+  show(name: string, id: string, revision?: string): Promise<WorkDetail | undefined>
   /** Only jobs and workflows have this. */
   history?(query: HistoryQuery): Promise<readonly WorkHistory[]>
   /** Throws only if nothing was changed. A partial failure is reported in the result. */
@@ -71,6 +76,8 @@ export interface WorkName {
   readonly counts: Readonly<Record<string, number>>
   /** Counting stopped at a bound, so there may be more. */
   readonly isPartial?: boolean | undefined
+  /** How many jobs or runs are past their time, although their status does not show it. No worker has taken them. */
+  readonly overdue?: number | undefined
   readonly isPaused?: boolean | undefined
   /** When the pause ends, if it ends by itself. */
   readonly pausedUntilMs?: number | undefined
@@ -90,7 +97,7 @@ export interface WorkFilter {
   readonly toMs?: number | undefined
   /** Only entries whose id, summary or error contains this text, by the rule of `textMatcher`. */
   readonly text?: string | undefined
-  /** Only jobs or runs that have all of these. Other kinds refuse it. */
+  /** Only jobs, runs or transactions that have all of these. Other kinds refuse it. */
   readonly tags?: JobTags | undefined
   /** Only jobs or runs of exactly this group. */
   readonly group?: string | undefined
@@ -98,6 +105,8 @@ export interface WorkFilter {
   readonly input?: string | undefined
   /** Only entries whose error has this `errorPattern`. */
   readonly error?: string | undefined
+  /** Waits for a scan of the store, where an index may lack entries. */
+  readonly isExhaustive?: boolean | undefined
 }
 
 export interface WorkQuery extends WorkFilter {
@@ -105,6 +114,8 @@ export interface WorkQuery extends WorkFilter {
   readonly hasPreviews?: boolean | undefined
   /** Counts the entries in place of returning them, and with `errors` groups them. `limit` does not apply. */
   readonly tally?: 'count' | 'errors' | undefined
+  /** Gives the tally its `digests`. */
+  readonly hasDigests?: boolean | undefined
   /** The `next` cursor of the previous page. It stays valid when that page's entries are changed or deleted. */
   readonly after?: string | undefined
   /** 1 to 1_000. */
@@ -116,6 +127,8 @@ export interface WorkPage extends SearchReport {
   readonly entries: readonly WorkEntry[]
   /** Absent at the end. */
   readonly next?: string | undefined
+  /** Not all of the store was checked, so entries may be missing. */
+  readonly isPartial?: boolean | undefined
 }
 
 export interface WorkEntry {
@@ -123,6 +136,10 @@ export interface WorkEntry {
   readonly name: string
   readonly id: string
   readonly status: string
+  /** `STATUS@…`. It changes with the stored status, and differs among entries that share an id. */
+  readonly revision?: string | undefined
+  /** What the status does not tell, such as `paused`, `overdue`, `forced` or `cancel-requested`. */
+  readonly flags?: readonly string[] | undefined
   /** When it got its status, or the nearest time that the store keeps. */
   readonly atMs?: number | undefined
   /** Set if the stored status is `running` but the lease has expired. */
@@ -153,6 +170,8 @@ export interface WorkDetail extends WorkEntry {
   readonly logs?: readonly WorkLogLine[] | undefined
   readonly difference?: RunDifference | undefined
   readonly streams?: RunStreams<WorkValue> | undefined
+  /** A transaction as `find` gives it. It has the results, so it is user data. */
+  readonly transaction?: (TransactionView & { readonly failure?: StepFailure }) | undefined
   /** The step of a transaction that `skip` would skip. */
   readonly parkedStep?: string | undefined
   /** The signals that it waits for now, to suggest to the operator. */
@@ -166,6 +185,7 @@ export interface WorkRef {
   readonly name: string
   /** Without an id, it refers to the name's list. */
   readonly id?: string | undefined
+  readonly revision?: string | undefined
 }
 
 /** A label with a text, a time or a duration. It is never user data. */
@@ -230,7 +250,11 @@ export interface WorkLogLine {
 export interface WorkTarget {
   /** 1 to 1_000. */
   readonly ids?: readonly string[] | undefined
+  /** For each of the `ids`, the `revision` or the status that was shown. An entry that has another now is skipped. */
+  readonly revisions?: readonly string[] | undefined
   readonly filter?: WorkFilter | undefined
+  /** With `filter`, the `digests` of the tally that was confirmed. Other matches are left out. */
+  readonly digests?: readonly string[] | undefined
   /** With `filter`, the `next` cursor of the previous call. */
   readonly after?: string | undefined
   /** With `filter`, the maximum number of entries to apply or skip. */
@@ -248,10 +272,28 @@ export interface WorkTarget {
   readonly signal?: { readonly name: string; readonly payload?: unknown } | undefined
 }
 
+/** An entry as an action names it. Without a revision, it is whatever has the id now. */
+export type Selected = Pick<WorkEntry, 'id' | 'revision'>
+
+export interface ActionReason {
+  readonly outcome: 'requested' | 'skipped'
+  /** A clause about one entry, such as "it is past its pivot". */
+  readonly text: string
+  readonly count: number
+  /** The first entry that it applies to. */
+  readonly id: string
+}
+
 export interface WorkActResult {
+  /** The entries that were changed. */
   readonly applied: number
-  /** Entries that were gone, or in a status that does not allow the action. */
+  /** How many of those only hold a request, which a process has yet to carry out. */
+  readonly requested?: number | undefined
   readonly skipped: number
+  /** Further messages of the same keys, which a retry has returned to the queue with the chosen ones. */
+  readonly followers?: number | undefined
+  /** Why entries were skipped, or why their requests wait. */
+  readonly reasons?: readonly ActionReason[] | undefined
   /** Entries that were left alone because their input could not be searched. Absent if there are none. */
   readonly unsearched?: number | undefined
   /** More entries match the filter: call again with this as `after`. */

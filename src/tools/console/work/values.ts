@@ -11,7 +11,7 @@ import {
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { toHex } from '../../../core/runtime/bytes.ts'
 import { restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
-import type { WorkAttempt, WorkValue } from './types.ts'
+import type { LabelledValue, WorkAttempt, WorkValue } from './types.ts'
 
 /** Shared references are written out each time, so a small value can be a huge tree. */
 const partsMax = 200_000
@@ -24,6 +24,13 @@ export function toWorkValue(read: () => unknown): WorkValue {
   } catch (error) {
     return { hidden: `This cannot be read: ${errorMessage(error)}` }
   }
+}
+
+/** An absent value is left out. */
+export function labelValue(label: string, read: () => unknown): LabelledValue[] {
+  const value = toWorkValue(read)
+  const isAbsent = 'json' in value && Object(value.json).$undefined === true
+  return isAbsent ? [] : [{ label, value }]
 }
 
 /** Encodes each value that JSON cannot represent as an object with one `$` field, such as `{ "$date": "…" }`. */

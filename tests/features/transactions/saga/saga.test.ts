@@ -39,16 +39,8 @@ function placeOrder(node, shop: Shop) {
 
 function withFixture(body): Promise<void> {
   const events: string[] = []
-  const sections = {}
-  const observer = {
-    event: (name) => events.push(name),
-    snapshot(section, read) {
-      sections[section] = read
-      return () => {}
-    },
-  }
-  const snapshot = () => sections.sagas()
-  const run = (fixture) => body({ ...fixture, runtime: fixture.node.runtime, events, snapshot })
+  const observer = { event: (name) => events.push(name) }
+  const run = (fixture) => body({ ...fixture, runtime: fixture.node.runtime, events })
   return withNode(run, { observe: [observer] })()
 }
 
@@ -247,14 +239,13 @@ describe('after the pivot', () => {
     }))
 
   it('SG-4: a retriable step that keeps failing is parked, loudly, and retried on demand', () =>
-    withFixture(async ({ node, events, snapshot }) => {
+    withFixture(async ({ node, events }) => {
       const fails = [unknown, unknown, unknown, unknown]
       const mine = shop({ thank: [...fails, () => 'card'] })
       const handle = placeOrder(node, mine)
       const end = handle.run(order, { id: '1' })
       await until(async () => (await handle.find('1'))?.status === 'parked')
       expect(events).toContain('sagaParked')
-      expect(snapshot()).toMatchObject({ recent: [{ id: '1', status: 'parked' }] })
       expect(await handle.cancel('1', 'too late')).toBe(false)
       expect(await handle.skip('1', 'ship')).toBe(false)
       expect(await handle.retry('1')).toBe(true)

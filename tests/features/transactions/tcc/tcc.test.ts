@@ -113,12 +113,7 @@ it.each([
   ['force', 'mixed', 'prepared'],
 ] as const)('TC-1: a confirm that fails is parked and shown; %s ends it', (action, status, step) =>
   withNode(async ({ another }) => {
-    const sections = new Map<string, () => unknown>()
-    const snapshot = (section: string, read: () => unknown) => {
-      sections.set(section, read)
-      return () => {}
-    }
-    const node = another({ observe: [{ snapshot }] })
+    const node = another({ observe: [] })
     const { made, calls } = order(node, {
       confirm: (_, { attempt }) => attempt > 30 || refuse('down'),
     })
@@ -128,8 +123,7 @@ it.each([
     expect(await made[action]('x', 'b')).toBe(false)
     await sleep(node.runtime.timers, 900_000)
     expect(parked).toEqual([{ name: 'order', id: 'x', step: 'b' }])
-    const shown = { way: 'TCC', id: 'x', status: 'parked', parked: { reason: 'down' } }
-    expect(await sections.get('commits')?.()).toMatchObject({ recent: [shown] })
+    expect(await made.find('x')).toMatchObject({ status: 'parked', reason: 'down' })
     expect([await made.skip('x', 'a'), await made.cancel('x', 'late')]).toEqual([false, false])
     expect(await made[action]('x', 'b')).toBe(true)
     expect((await made.wait('x')).status).toBe(status)

@@ -116,7 +116,7 @@ test('resumes and forces runs without their code, and skips in bulk one that has
   await orders.pause()
   expect((await run('resume workflow order refunded')).stderr).toContain('was compensated')
   expect((await run('resume workflow order --status failed')).stdout).toBe(
-    'resume: 2 applied, 1 skipped\n',
+    'resume: 2 requested, 1 skipped\n',
   )
   expect(await orders.stats()).toMatchObject({ isPaused: true, running: 2 })
   expect((await run('force workflow order b --reason stuck')).status).toBe(0)

@@ -61,10 +61,10 @@ async function operate(store) {
   expect(run('work list job exprot', env).stderr).toContain('expected one of: export')
   expect(run('work retry job export a z', env)).toMatchObject({
     status: 1,
-    stdout: 'retry: 1 applied, 1 skipped\n',
+    stdout: 'retry: 1 requested, 1 skipped\n',
   })
-  expect(run('work retry job export --status failed --json', env).stdout).toBe(
-    '{"applied":2,"skipped":0}\n',
+  expect(JSON.parse(run('work retry job export --status failed --json', env).stdout)).toMatchObject(
+    { applied: 2, skipped: 0, reasons: [{ text: 'export has no live worker' }] },
   )
 
   await failJobs(store, 'office')

@@ -87,8 +87,8 @@ it(
     await events.send(1)
     await sleep(node.runtime.timers, 3_000)
     const name = 'events.billing.dead'
-    const letters = (await node.ask('order', 'dead-letters/list', { name })) as { id: string }[]
-    await node.ask('order', 'dead-letters/redrive', { name, ids: letters.map(({ id }) => id) })
+    const retry = { kind: 'message', name, action: 'retry', filter: { status: 'dead' } }
+    await node.ask('order', 'work/call', { method: 'act', args: [retry] })
     await sleep(node.runtime.timers, 3_000)
     expect(calls).toBe(2)
   }),

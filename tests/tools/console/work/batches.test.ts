@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { OutcomeUnknownError, UnavailableError } from '../../../../src/core/errors/errors.ts'
 import { applyEach, applyInBatches } from '../../../../src/tools/console/work/batches.ts'
+import { applied, gone } from '../../../../src/tools/console/work/results.ts'
 import { toPlainJson } from '../../../../src/tools/console/work/values.ts'
 
 const filter = { status: 'failed' }
@@ -13,7 +14,10 @@ const listOf =
   }
 
 it('ends a call after a bounded number of entries, and goes on from its cursor', async () => {
-  const batching = { list: listOf(2_500), apply: async (ids) => ids.length }
+  const batching = {
+    list: listOf(2_500),
+    apply: async ({ length }) => ({ applied: length, skipped: 0 }),
+  }
   const first = await applyInBatches({ filter }, batching)
   expect(first).toEqual({ applied: 2_000, skipped: 0, next: '2000' })
   expect(await applyInBatches({ filter, after: first.next }, batching)).toEqual({
@@ -23,10 +27,10 @@ it('ends a call after a bounded number of entries, and goes on from its cursor',
 })
 
 it('counts what was applied before and beside a failure, and reports the least certain one', async () => {
-  const one = async (id) => {
+  const one = async ({ id }) => {
     if (id === '210') throw new UnavailableError('refused')
     if (id === '220') throw new OutcomeUnknownError('no answer')
-    return id !== '230'
+    return id === '230' ? gone : applied
   }
   const acted = await applyInBatches(
     { filter },

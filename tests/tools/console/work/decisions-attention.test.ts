@@ -11,7 +11,6 @@ import { readOpenDecisions } from '../../../../src/core/primitives/decision/atte
 import { decisionSpace } from '../../../../src/core/primitives/decision/conditional-write.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { watchedTransactions } from '../../../../src/features/transactions/find-transactions/progress.ts'
-import { listStoredTransactions } from '../../../../src/features/transactions/find-transactions/stored-transactions.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 import type { ConsoleView } from '../../../../src/tools/console/page/data/view.ts'
 import { assessHealth } from '../../../../src/tools/console/page/overview/health.ts'
@@ -85,12 +84,12 @@ it(
     expect(detail?.timeline?.map(({ status }) => status)).toEqual(['completed', 'retrying'])
 
     await pass(reader, 70_000)
-    const listed = []
-    for await (const view of (await listStoredTransactions(reader, { status: 'abandoned' })).found)
-      listed.push(view)
-    expect(listed).toMatchObject([
-      { id: 'order-7', decision: 'committed', failure: { step: 'pay', error: 'billing is down' } },
-    ])
+    const work = createStoredWork(reader, sources)
+    const list = async (status) =>
+      (await work.list('saga', 'checkout', { status, limit: 9 })).entries
+    const abandoned = { id: 'order-7', status: 'abandoned', error: 'billing is down' }
+    expect([await list('abandoned'), await list('running')]).toMatchObject([[abandoned], []])
+    expect((await work.find('order-7')).entries).toMatchObject([abandoned])
     await reader.stop()
   }),
 )
@@ -175,7 +174,10 @@ it(
 
     await copy(reader, 'commit/checkout/open', 1_000, 10_000)
     expect((await overview(reader)).verdict).toMatch(/^Not all transactions have been checked/)
-    expect((await listStoredTransactions(reader, { status: 'failing' })).isPartial).toBe(true)
+    const query = { status: 'failing', limit: 1 }
+    expect(
+      (await createStoredWork(reader, sources).list('saga', 'checkout', query)).isPartial,
+    ).toBe(true)
     listDue.mockRejectedValue(new Error('the store is down'))
     await expect(overview(reader)).rejects.toThrow('the store is down')
     await reader.stop()

@@ -4,11 +4,11 @@
  */
 
 import { CapabilityMissingError } from '../../../../core/errors/errors.ts'
+import { requireTags } from '../../../../core/options/tags.ts'
 import type { JobTags, JournalEntry } from '../../../../core/ports/jobs/stored-job.ts'
 import { isRefusedValue } from '../../../../core/primitives/calls/batcher.ts'
 import { requireDepth } from '../../../../core/values/nesting.ts'
 import type { ClaimWrite } from '../../core/internal-types.ts'
-import { requireTags } from '../../core/options.ts'
 import { toStorableError } from '../../core/store/refusal.ts'
 import { toJobError } from '../../core/values.ts'
 import type { EffectsEntry, EndedEntry, Entry, PendingWrite } from '../replay/entries.ts'

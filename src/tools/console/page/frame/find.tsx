@@ -21,7 +21,6 @@ import { selectQueues } from '../queues/queue-list.ts'
 import { toParameters } from '../search/filter-parameters.ts'
 import { selectServices } from '../services/service-list.ts'
 import { findTraceIds, useGathered } from '../traces/trace-requests.ts'
-import { selectTransactions } from '../transactions/transaction-list.ts'
 import { kinds } from '../work/kinds.ts'
 import { statusText } from '../work/parts.tsx'
 import { namesByKind, request } from '../work/requests.ts'
@@ -37,7 +36,16 @@ function listTargets(now: ConsoleView): readonly Match[] {
   return [
     ...navItems.map(({ name, page }) => [name, 'page', hrefOf(page)] as const),
     ...(
-      ['job', 'workflow', 'schedule', 'webhook', 'outbox', 'half-message', 'branch'] as const
+      [
+        'job',
+        'workflow',
+        'schedule',
+        'saga',
+        'webhook',
+        'outbox',
+        'half-message',
+        'branch',
+      ] as const
     ).flatMap((kind) =>
       (namesByKind.value[kind]?.output?.names ?? []).map(
         ({ name }) => [name, kind, workHref({ kind, name })] as const,
@@ -51,9 +59,6 @@ function listTargets(now: ConsoleView): readonly Match[] {
     ),
     ...selectCaches(now).map(({ name }) => [name, 'cache', hrefOf('caches', name)] as const),
     ...selectQueues(now).map(({ name }) => [name, 'queue', hrefOf('queues', name)] as const),
-    ...selectTransactions(now).map(
-      ({ id, key, name }) => [id, name, hrefOf('transactions', key)] as const,
-    ),
     ...selectLocks(now).held.map(({ name }) => [name, 'lock', hrefOf('locks')] as const),
   ]
 }
@@ -90,9 +95,10 @@ function useStoreMatches(id: string): StoreMatches | undefined {
   return result?.id === id ? result : undefined
 }
 
-function toMatch(entry: Pick<WorkEntry, 'id' | 'kind' | 'name' | 'status'>): Match {
-  const { id, kind, name, status } = entry
-  return [id, `${statusText(status)} ${kinds[kind].one} · ${name}`, workHref(entry)]
+function toMatch(entry: Pick<WorkEntry, 'id' | 'kind' | 'name' | 'status' | 'flags'>): Match {
+  const { id, kind, name, status, flags = [] } = entry
+  const facts = [`${statusText(status)} ${kinds[kind].one}`, ...flags.map(statusText), name]
+  return [id, facts.join(' · '), workHref(entry)]
 }
 
 function toMatches(text: string, { entries, tagged = [], failures }: FindResult): StoreMatches {

@@ -13,7 +13,6 @@ import { selectProcesses } from '../processes/process-list.ts'
 import { selectQueues } from '../queues/queue-list.ts'
 import { listRestrictions } from '../services/restrictions.tsx'
 import { isUnhealthy, selectServices } from '../services/service-list.ts'
-import { selectTransactions } from '../transactions/transaction-list.ts'
 import { kinds } from '../work/kinds.ts'
 import { listProblems } from '../work/requests.ts'
 import { isFindOpen } from './find.tsx'
@@ -186,9 +185,6 @@ function countProblems(page: NavItem['page'], now: ConsoleView): [number, string
     const dead = selectQueues(now).reduce((sum, queue) => sum + queue.dead, 0)
     const ageing = selectQueues(now).filter(({ ages }) => ages).length
     return dead > 0 ? [dead, 'dead letters', 'warn'] : [ageing, 'ageing', 'warn']
-  }
-  if (page === 'transactions') {
-    return [selectTransactions(now).filter(({ group }) => group === 'stuck').length, 'stuck', 'bad']
   }
   if (page === 'processes') {
     const healthyStates = ['ready', 'starting', 'stopping', 'stopped']

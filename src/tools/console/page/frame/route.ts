@@ -3,6 +3,7 @@
  * `#/work/job/export/42?status=failed` is stored work by kind, name and id, with the filter of its list.
  */
 import { type Signal, signal } from '@preact/signals'
+import { sharesIds } from '../../work/results.ts'
 import type { WorkKind, WorkRef } from '../../work/types.ts'
 import type { IconName } from '../parts/icon.tsx'
 import { kinds } from '../work/kinds.ts'
@@ -85,9 +86,9 @@ export function hrefOf(page: string, id?: string): string {
   return `#/${page}${id === undefined ? '' : `/${encodeURIComponent(id)}`}`
 }
 
-export function workHref({ kind, name, id }: WorkRef, filter: Parameters = {}): string {
+export function workHref({ kind, name, id, revision }: WorkRef, filter: Parameters = {}): string {
   const path = [kind, name, ...(id === undefined ? [] : [id])].map(encodeURIComponent).join('/')
-  const query = toQueryString(filter)
+  const query = toQueryString({ ...filter, revision: sharesIds(kind) ? revision : undefined })
   return `#/work/${path}${query && `?${query}`}`
 }
 

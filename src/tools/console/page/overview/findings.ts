@@ -18,11 +18,7 @@ import { selectIndexes, selectProjections } from '../read-models/read-model-list
 import { listOverrides } from '../rules/rule-list.ts'
 import { selectGuards, withOverrides } from '../services/guard-list.ts'
 import { describeProblem, isUnhealthy, selectServices, titleOf } from '../services/service-list.ts'
-import {
-  selectOrphans,
-  selectTransactions,
-  selectUnclaimable,
-} from '../transactions/transaction-list.ts'
+import { selectOrphans, selectUnclaimable } from '../transactions/reported.ts'
 import { interventionFindings } from './intervention-findings.ts'
 import { selectViolations } from './invariants.ts'
 import { upkeepFindings } from './upkeep-findings.ts'
@@ -40,9 +36,6 @@ export interface Finding {
   /** The page and object to link to. */
   readonly at: readonly [page: string, id?: string]
 }
-
-/** A transaction that runs longer is reported, although it may still finish. */
-const slowMs = 60_000
 
 /** Returns the most severe findings first. */
 export function collectFindings(
@@ -248,23 +241,7 @@ function checkRefusals(view: ConsoleView): readonly Finding[] {
 }
 
 function checkTransactions(view: ConsoleView): readonly Finding[] {
-  const all = selectTransactions(view)
-  const stuck = all.filter(({ group }) => group === 'stuck')
-  const slow = all.filter(({ group, startedAtMs = view.nowMs }) => {
-    return group === 'open' && view.nowMs - startedAtMs > slowMs
-  })
   const findings: Finding[] = []
-  const [first] = stuck
-  if (first !== undefined) {
-    const { step = 'a step', reason = '', sinceMs = view.nowMs } = first.parked ?? {}
-    findings.push({
-      tone: 'bad',
-      hurt: [formatCount(stuck.length), 'stuck'],
-      title: stuck.length === 1 ? `${first.id} is stuck` : `${stuck.length} transactions are stuck`,
-      why: `${first.id} waits at ${step} for ${formatDuration(view.nowMs - sinceMs)}: ${reason}`,
-      at: stuck.length === 1 ? ['transactions', first.key] : ['transactions'],
-    })
-  }
   const orphans = selectOrphans(view)
   if (orphans[0] !== undefined) {
     findings.push({
@@ -273,16 +250,6 @@ function checkTransactions(view: ConsoleView): readonly Finding[] {
       title: 'Prepared branches have no record',
       why: `The oldest has held its locks for ${formatDuration(view.nowMs - orphans[0].startedAtMs)}.`,
       at: ['transactions'],
-    })
-  }
-  const [oldest] = slow
-  if (oldest !== undefined) {
-    findings.push({
-      tone: 'warn',
-      hurt: [formatCount(slow.length), 'slow'],
-      title: `${pluralize(slow.length, 'transaction')} under way for longer than a minute`,
-      why: `The oldest, ${oldest.id}, began ${formatDuration(view.nowMs - (oldest.startedAtMs ?? 0))} ago.`,
-      at: ['transactions', oldest.key],
     })
   }
   for (const [definition, waiting] of selectUnclaimable(view)) {

@@ -7,7 +7,6 @@ import type { WorkKind, WorkName } from '../../work/types.ts'
 import type { QueryState } from '../data/commands.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { selectQueues } from '../queues/queue-list.ts'
-import { selectTransactions } from '../transactions/transaction-list.ts'
 import { kinds as kindLabels } from '../work/kinds.ts'
 import { collectFindings, type Finding } from './findings.ts'
 import { type StoreResults, storeFindings } from './store-findings.ts'
@@ -34,12 +33,7 @@ export interface Health {
 export function assessHealth(input: HealthInput): Health {
   const { view, answers: results } = input
   const stored = storeFindings(results).filter((finding) => !isDuplicate(finding, view))
-  // The store knows more of a slow transaction than its process reports.
-  const isRead = results.saga?.output?.names.some(({ examples }) => examples?.length) === true
-  const reported = collectFindings(view, input.rules?.output).filter(
-    ({ hurt }) => !(isRead && hurt[1] === 'slow'),
-  )
-  const all = [...reported, ...stored]
+  const all = [...collectFindings(view), ...stored]
   const findings = (['bad', 'warn'] as const).flatMap((tone) =>
     all.filter((finding) => finding.tone === tone),
   )
@@ -73,10 +67,6 @@ function describeUncertainty({
 }
 
 function isDuplicate({ work }: Finding, view: ConsoleView): boolean {
-  if (work?.kind === 'saga' && work.status === 'parked')
-    return selectTransactions(view).some(
-      ({ name, group }) => name === work.name && group === 'stuck',
-    )
   const queue =
     work?.kind === 'message' && selectQueues(view).find(({ name }) => name === work.name)
   return !!queue && (work?.status === 'dead' ? queue.dead > 0 : queue.ages)

@@ -7,7 +7,7 @@ import { useState } from 'preact/hooks'
 import { type ConsoleView, connection, session } from '../data/view.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
-import { EmptyState, Head, Panel } from '../parts/panel.tsx'
+import { Head, Panel } from '../parts/panel.tsx'
 import { formatCount, formatTime, pluralize } from '../parts/quantity.tsx'
 import { rowsMax } from '../parts/rows.tsx'
 import { Resume } from '../processes/practice.tsx'
@@ -15,8 +15,7 @@ import { storedRules } from '../rules/stored-rules.ts'
 import { CallCharts } from '../services/call-columns.tsx'
 import { selectServices } from '../services/service-list.ts'
 import { Traffic } from '../services/traffic.tsx'
-import { selectTransactions } from '../transactions/transaction-list.ts'
-import { Table } from '../transactions/transactions.tsx'
+import { TransactionCounts, transactionNames } from '../transactions/transactions.tsx'
 import { knownKinds, namesByKind, staleKinds } from '../work/requests.ts'
 import { Charts } from './charts.tsx'
 import { Events, Warnings } from './events.tsx'
@@ -26,7 +25,6 @@ import { selectChecks, titleOf } from './invariants.ts'
 import { Loads, selectLoads } from './stored-work.tsx'
 
 const findingsMax = 8
-const sagasMax = 10
 
 export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element {
   const { findings, verdict } = assessHealth({
@@ -41,7 +39,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
   const [first, ...others] = findings
   const more = others.length === 0 ? '' : `, and ${pluralize(others.length, 'thing')} more`
   const called = selectServices(view).filter(({ incoming, calls }) => incoming.length + calls > 0)
-  const sagas = selectTransactions(view)
+  const sagas = transactionNames()
   const stored = selectLoads()
   const hasProcesses = view.processes.length > 0
   const isReading = session.value?.readsStore === true && namesByKind.value.job === undefined
@@ -52,21 +50,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
       {sagas.length > 0 && stored.length > 0 && <Loads list={stored} isWide />}
       <Traffic view={view} />
       {(sagas.length > 0 || (stored.length === 0 && hasProcesses && !isReading)) && (
-        <Panel
-          id="sagas"
-          title="Transactions"
-          size="c8"
-          aside={<a href={hrefOf('transactions')}>{formatOpenCount(view)}</a>}
-        >
-          {sagas.length === 0 ? (
-            <EmptyState title="None in running processes">
-              {view.page ? <a href={view.page}>Use the application</a> : 'Start a saga'}, and each
-              transaction appears here step by step.
-            </EmptyState>
-          ) : (
-            <Table list={sagas.slice(0, sagasMax)} nowMs={view.nowMs} short />
-          )}
-        </Panel>
+        <TransactionCounts view={view} />
       )}
       {sagas.length === 0 && stored.length > 0 && <Loads list={stored} isWide={!hasProcesses} />}
       <div class="c4 stack">
@@ -82,10 +66,6 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
       <Warnings view={view} />
     </>
   )
-}
-
-function formatOpenCount(view: ConsoleView): string {
-  return `${formatCount(selectTransactions(view).filter(({ group }) => group !== 'ended').length)} under way`
 }
 
 function Findings(props: {

@@ -315,6 +315,7 @@ function checkStatuses(info: NameInfo): Finding[] {
 }
 
 const adviceByExample: Readonly<Record<string, Advice>> = {
+  parked: adviceByStatus.parked as Advice,
   abandoned: [
     'bad',
     'It is due, and no process has worked on it for over a minute.',

@@ -29,15 +29,12 @@ export async function act(
 
 export async function operate(
   instance: string,
-  subject: 'transactions' | 'rollouts',
   request: { readonly id: string; readonly action: string; readonly [more: string]: unknown },
 ): Promise<void> {
-  // The id of a rollout means nothing to a reader.
-  const label = subject === 'rollouts' ? request.name : request.id
   await act(
     instance,
-    `${subject}/operate`,
+    'rollouts/operate',
     request,
-    () => `${label}: ${request.action} is requested.`,
+    () => `${request.name}: ${request.action} is requested.`,
   )
 }

@@ -16,8 +16,7 @@ import { byteParts, formatDuration, formatTime, pluralize } from '../parts/quant
 import { More } from '../parts/rows.tsx'
 import { Profiling } from '../profiling/profiling.tsx'
 import { selectQueues } from '../queues/queue-list.ts'
-import { selectTransactions } from '../transactions/transaction-list.ts'
-import { Table } from '../transactions/transactions.tsx'
+import { selectOwned } from '../transactions/reported.ts'
 import { WorkersOfProcess } from '../workers/workers.tsx'
 import { Practice, Resume } from './practice.tsx'
 import { busyPercent, type Process, selectProcesses } from './process-list.ts'
@@ -119,7 +118,7 @@ interface WorkerPart {
 function InFlight(props: { readonly view: ConsoleView; readonly instance: string }): JSX.Element {
   const { view, instance } = props
   const isHere = (item: { readonly instance: string }): boolean => item.instance === instance
-  const sagas = selectTransactions(view).filter((item) => isHere(item) && item.group !== 'ended')
+  const sagas = selectOwned(view, instance)
   const locks = selectLocks(view).held.filter(isHere)
   const queues = selectQueues(view).filter(({ consumers }) => consumers.some(isHere))
   const server = readSections<RpcPart>(view, 'rpc').find(
@@ -136,7 +135,12 @@ function InFlight(props: { readonly view: ConsoleView; readonly instance: string
           {sagas.length === 0 ? (
             <EmptyState title="None now">A transaction is led by one process at a time.</EmptyState>
           ) : (
-            <Table list={sagas.slice(0, sagasMax)} nowMs={view.nowMs} short />
+            sagas.slice(0, sagasMax).map(({ name, id }) => (
+              <p key={`${name}/${id}`} class="reason">
+                <a href={workHref({ kind: 'saga', name, id })}>{id}</a>{' '}
+                <span class="q">{name}</span>
+              </p>
+            ))
           )}
           <More of={sagas.length} shown={sagasMax} />
         </Panel>

@@ -19,9 +19,8 @@ import {
   pluralize,
 } from '../parts/quantity.tsx'
 import { Actions } from '../work/actions.tsx'
-import { WorkList } from '../work/list.tsx'
+import { BrokerLetters, WorkList } from '../work/list.tsx'
 import { Failure, Status } from '../work/parts.tsx'
-import { DeadLetters } from './dead-letters.tsx'
 import { lateAfterMs, type Queue, withStored } from './queue-list.ts'
 import { Meter } from './queues.tsx'
 import { useStoredQueues } from './stored-queues.ts'
@@ -74,13 +73,13 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
         <div class="note warn">
           <Icon name="warn" />
           <div>
-            <b>{pluralize(dead, 'dead letter')}.</b> Their attempts are used up, or a consumer
-            refused them. They are not retried.
+            <b>{pluralize(dead, 'dead letter')}.</b> Their attempts are used up, a consumer refused
+            them, or they wait behind such a message of their key. They are not retried.
           </div>
         </div>
       )}
       {stored && <WorkList kind="message" name={name} />}
-      {!stored && output?.names.length === 0 && (
+      {!stored && output?.isBroker && (
         <div class="note">
           <Icon name="queues" />
           <div>
@@ -90,7 +89,7 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
           </div>
         </div>
       )}
-      {!stored && !isLoading && dead > 0 && <DeadLetters view={props.view} queue={queue} />}
+      {!stored && output?.isBroker && <BrokerLetters name={name} count={dead} />}
       {queue.instance !== '' && <Charts name={name} />}
       <Consumers queue={queue} hasPages={stored !== undefined} />
       <Counts queue={queue} />

@@ -3,9 +3,9 @@
  */
 
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import { useHistories } from '../data/histories.ts'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressChoice, useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Sparkline } from '../parts/chart.tsx'
 import { State } from '../parts/icon.tsx'
@@ -25,11 +25,9 @@ import { lateAfterMs, type Queue, withStored } from './queue-list.ts'
 import { useStoredQueues } from './stored-queues.ts'
 import { TopicGroups } from './topic-groups.tsx'
 
-type Filter = 'all' | 'ageing' | 'dead'
-
 export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [filter, setFilter] = useState<Filter>('all')
-  const [search, setSearch] = useState('')
+  const [filter, setFilter] = useAddressChoice('show', ['all', 'ageing', 'dead'])
+  const [search, setSearch] = useAddressText('q')
   const stored = useStoredQueues()
   const queues = withStored(view, stored.output?.names ?? [])
   const [ageing, dead] = [queues.filter(({ ages }) => ages), queues.filter((item) => item.dead > 0)]

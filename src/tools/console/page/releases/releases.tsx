@@ -116,7 +116,7 @@ function Actions({ of, run }: { readonly of: Published<Rollout>; readonly run: R
   const next = percents[step + 1]
   async function send(action: string, question?: Confirmation): Promise<void> {
     if (question !== undefined && !(await showDialog(question))) return
-    await operate(of.instance, 'rollouts', { action, name, id, step, seen: { step, isHeld } })
+    await operate(of.instance, { action, name, id, step, seen: { step, isHeld } })
   }
   const back = {
     title: `Roll ${service} back to ${present}?`,
@@ -152,7 +152,7 @@ function Candidates({ of }: { readonly of: Published<Rollout> }): JSX.Element | 
     const say = 'It gets the users step by step, and goes back by itself if it is not healthy.'
     if (!(await showDialog({ title: `Roll out ${service} ${release}?`, say, verb: 'Roll out' })))
       return
-    await operate(of.instance, 'rollouts', {
+    await operate(of.instance, {
       action: 'begin',
       name,
       release,

@@ -58,6 +58,7 @@ export function Activity(props: {
 export function Difference(props: {
   readonly of: RunDifference
   readonly checkAtMs: number | undefined
+  readonly isCancelled: boolean
 }): JSX.Element {
   const { expected, got, remedy } = props.of
   return (
@@ -77,7 +78,8 @@ export function Difference(props: {
           <>
             <dt>Next check</dt>
             <dd>
-              <When atMs={props.checkAtMs} />. The run goes on by itself once the code fits.
+              <When atMs={props.checkAtMs} />. The run{' '}
+              {props.isCancelled ? 'is compensated' : 'goes on'} by itself once the code fits.
             </dd>
           </>
         )}

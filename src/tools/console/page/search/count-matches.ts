@@ -27,7 +27,7 @@ export async function countMatches(
   let report: SearchReport = {}
   let after: string | undefined
   do {
-    const parameters = { ...list, ...toParameters(filter), tally: 'count', after }
+    const parameters = { ...list, ...toParameters(filter), tally: 'count', digests: 1, after }
     const page = await request<WorkPage>('list', parameters)
     report = addReports(report, page)
     after = page.next
@@ -36,13 +36,15 @@ export async function countMatches(
   const isExact = after === undefined
   const matches = { count, isExact, unsearched: report.progress?.unsearched ?? 0 }
   const countMax = isExact ? count : undefined
+  // Without them, as for very many entries, the times and the count bound the action.
+  const digests = isExact ? report.tally?.digests : undefined
   // The time of a schedule is its last run, which says nothing about its status.
   if (lastMs === undefined || firstMs === undefined || list.kind === 'schedule')
-    return { ...matches, target: { filter, countMax } }
+    return { ...matches, target: { filter, countMax, digests } }
   // These times are the store's own. Only jobs and runs are sure to be read newest first.
   const hasNewest = isExact || list.kind === 'job' || list.kind === 'workflow'
   const newestMs = hasNewest ? Math.ceil(lastMs) : Math.max(Math.ceil(lastMs), startMs)
   const toMs = Math.min(newestMs, filter.toMs ?? newestMs)
   const fromMs = isExact ? Math.floor(firstMs) : filter.fromMs
-  return { ...matches, target: { filter: { ...filter, fromMs, toMs }, countMax } }
+  return { ...matches, target: { filter: { ...filter, fromMs, toMs }, countMax, digests } }
 }

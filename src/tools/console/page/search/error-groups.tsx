@@ -30,7 +30,12 @@ export function ErrorGroups(
   const ungrouped = groups.reduce((left, group) => left - group.count, count)
   const isDone = search.phase === 'done'
   const hasActions = mayAct() && actions.length > 0
-  const address = { ...Object.fromEntries(route.value.query), status: filter.status, view: '' }
+  const address = {
+    ...Object.fromEntries(route.value.query),
+    status: filter.status,
+    view: '',
+    page: '',
+  }
   return (
     <>
       <Failure error={search.error} />

@@ -6,7 +6,7 @@ import type { ConsoleView } from '../data/view.ts'
 import { Copy } from '../parts/copy.tsx'
 import { Panel } from '../parts/panel.tsx'
 import { formatDuration } from '../parts/quantity.tsx'
-import { selectOrphans } from './transaction-list.ts'
+import { selectOrphans } from './reported.ts'
 
 export function Orphans({ view }: { readonly view: ConsoleView }): JSX.Element | null {
   const orphans = selectOrphans(view)

@@ -1,5 +1,5 @@
 /**
- * The stored transactions that have exactly the id in the search field.
+ * The stored transactions whose id or tag is exactly the text in the search field.
  */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
@@ -7,53 +7,48 @@ import type { FindResult } from '../../work/stored-work.ts'
 import type { WorkEntry } from '../../work/types.ts'
 import { workHref } from '../frame/route.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
-import { Panel } from '../parts/panel.tsx'
+import { EmptyState, Panel } from '../parts/panel.tsx'
 import { When } from '../parts/when.tsx'
-import { Failure, Status } from '../work/parts.tsx'
-import { request } from '../work/requests.ts'
+import { EntryStatus, Failure } from '../work/parts.tsx'
+import { useWork } from '../work/requests.ts'
 
 const typingMs = 250
 
-export function StoredWithId({ id }: { readonly id: string }): JSX.Element | null {
-  const [found, setFound] = useState<{
-    id: string
-    entries: WorkEntry[]
-    error?: string | undefined
-  }>()
+/** @param isOnly the page has nothing else to show, so an empty result is shown too. */
+export function StoredWithId(props: {
+  readonly id: string
+  readonly isOnly: boolean
+}): JSX.Element | null {
+  const [id, setId] = useState(props.id)
   useEffect(() => {
-    let isCurrent = true
-    async function search(): Promise<void> {
-      const next = await request<FindResult>('find', { id }).then(
-        ({ entries, failures }) => ({
-          entries: entries.filter(({ kind }) => kind === 'saga'),
-          error: failures.find(({ kind }) => kind === 'saga')?.message,
-        }),
-        ({ message }: Error) => ({ entries: [], error: message }),
-      )
-      if (isCurrent) setFound({ id, ...next })
-    }
-    const timer = setTimeout(() => void search(), typingMs)
-    return () => {
-      isCurrent = false
-      clearTimeout(timer)
-    }
-  }, [id])
-  if (found?.id !== id) return null
-  if (found.entries.length === 0) return <Failure error={found.error} />
+    const timer = setTimeout(() => setId(props.id), typingMs)
+    return () => clearTimeout(timer)
+  }, [props.id])
+  const { output, error } = useWork<FindResult>('find', { id }, 5_000)
+  const failure = error ?? output?.failures.find(({ kind }) => kind === 'saga')?.message
+  if (failure !== undefined) return <Failure error={failure} />
+  const entries = output?.entries.filter(({ kind }) => kind === 'saga')
+  if (entries === undefined || (entries.length === 0 && !props.isOnly)) return null
   return (
-    <Panel id="with-id" title="Stored with this id">
-      <ColumnTable<WorkEntry>
-        label="Stored transactions with this id"
-        rows={found.entries}
-        keyOf={({ name }) => name}
-        columns={[
-          ['id', (entry) => <a href={workHref(entry)}>{entry.id}</a>, 'reason'],
-          ['name', ({ name }) => name, 'reason'],
-          ['status', ({ status }) => <Status kind="saga" status={status} />],
-          ['reason', ({ error }) => error, 'w reason'],
-          ['since', ({ atMs }) => <When atMs={atMs} />, 'w'],
-        ]}
-      />
+    <Panel id="with-id" title="Stored with this id or tag">
+      {entries.length === 0 ? (
+        <EmptyState title="None">
+          The search takes a whole id, or a tag such as order=42.
+        </EmptyState>
+      ) : (
+        <ColumnTable<WorkEntry>
+          label="Stored transactions with this id or tag"
+          rows={entries}
+          keyOf={({ name, id }) => `${name}/${id}`}
+          columns={[
+            ['id', (entry) => <a href={workHref(entry)}>{entry.id}</a>, 'reason'],
+            ['name', ({ name }) => name, 'reason'],
+            ['status', (entry) => <EntryStatus entry={entry} />],
+            ['reason', ({ error }) => error, 'w reason'],
+            ['since', ({ atMs }) => <When atMs={atMs} />, 'w'],
+          ]}
+        />
+      )}
     </Panel>
   )
 }

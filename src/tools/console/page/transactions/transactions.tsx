@@ -1,168 +1,85 @@
 /**
- * Transactions: those in the store by name and status, and the recent ones of running processes as bars on one time scale.
+ * The stored transactions by name and status, and a search by id or tag.
  */
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
-import { type ConsoleView, session } from '../data/view.ts'
-import { hrefOf } from '../frame/route.ts'
+import type { WorkName } from '../../work/types.ts'
+import type { ConsoleView } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
+import { hrefOf, workHref } from '../frame/route.ts'
+import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
-import {
-  AsOf,
-  formatCount,
-  formatDuration,
-  pluralize,
-  Quantity,
-  timeParts,
-} from '../parts/quantity.tsx'
-import { More, matches, Pick, rowsMax, Search } from '../parts/rows.tsx'
-import { When } from '../parts/when.tsx'
+import { formatCount } from '../parts/quantity.tsx'
+import { matches, Search } from '../parts/rows.tsx'
+import { EntryPage } from '../work/detail.tsx'
 import { WorkNames } from '../work/names.tsx'
+import { statusText } from '../work/parts.tsx'
 import { namesByKind } from '../work/requests.ts'
 import { Orphans } from './orphans.tsx'
-import { Bar, kinds, Progress } from './progress.tsx'
 import { StoredWithId } from './stored-with-id.tsx'
-import {
-  type Group,
-  lengthMs,
-  selectTransactions,
-  type TransactionRow,
-} from './transaction-list.ts'
 
-type Filter = Group | 'all' | 'rolled-back'
-
-const matchesFilter = (filter: Filter, { group, status }: TransactionRow): boolean =>
-  filter === 'rolled-back'
-    ? status === 'compensated' || status === 'cancelled'
-    : filter === 'all' || group === filter
+export const transactionNames = (): readonly WorkName[] =>
+  namesByKind.value.saga?.output?.names ?? []
 
 export function Transactions({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [filter, setFilter] = useState<Filter>('all')
-  const [search, setSearch] = useState('')
-  const all = selectTransactions(view)
-  const count = (group: Group): number => all.filter((row) => row.group === group).length
-  const visible = all.filter(
-    (row) => matchesFilter(filter, row) && matches(search, row.id, row.name),
-  )
-  const choices = [
-    { key: 'all', text: 'All' },
-    { key: 'stuck', text: `Stuck ${formatCount(count('stuck'))}` },
-    { key: 'open', text: `Under way ${formatCount(count('open'))}` },
-    { key: 'rolled-back', text: 'Rolled back' },
-    { key: 'ended', text: 'Ended' },
-  ] as const
-  const stuck = count('stuck')
-  const readsStore = session.value?.readsStore === true
-  const id = search.trim()
-  const hasName = namesByKind.value.saga?.output?.names.some(({ name }) => matches(id, name))
+  const [search, setSearch] = useAddressText('q')
+  const text = search.trim()
+  const hasName = transactionNames().some(({ name }) => matches(text, name))
   return (
     <>
-      <Head
-        title={stuck === 0 ? 'Transactions' : `${pluralize(stuck, 'transaction')} cannot go on`}
-      >
-        <Search label="Id or name" text={search} change={setSearch} />
+      <Head title="Transactions">
+        <Search label="Id, tag or name" text={search} change={setSearch} />
       </Head>
       <Orphans view={view} />
-      {readsStore && id !== '' && <StoredWithId id={id} />}
-      {readsStore && (id === '' || hasName) && <WorkNames kind="saga" search={id} />}
-      <Panel
-        id="recent"
-        title="Recent, in running processes"
-        aside={
-          <Pick label="Show" choices={choices} chosen={filter} choose={(key) => setFilter(key)} />
-        }
-      >
-        {visible.length === 0 ? (
-          <EmptyState title={all.length === 0 ? 'None at the moment' : 'None like that'}>
-            Each process reports those under way, and the last 50 that ended.
-          </EmptyState>
-        ) : (
-          <Table list={visible.slice(0, rowsMax)} nowMs={view.nowMs} />
-        )}
-        <More of={visible.length} shown={rowsMax} />
-      </Panel>
+      {text !== '' && <StoredWithId id={text} isOnly={!hasName} />}
+      {(text === '' || hasName) && <WorkNames kind="saga" search={text} />}
     </>
   )
 }
 
-export function Table(props: {
-  readonly list: readonly TransactionRow[]
-  readonly nowMs: number
-  /** Without the name, where there is little room. */
-  readonly short?: boolean
-}): JSX.Element {
-  const { list, nowMs, short = false } = props
-  // One that is stuck for hours would leave all others no width.
-  const moving = list.filter(({ group }) => group !== 'stuck')
-  const longestMs = Math.max(50, ...moving.map((row) => lengthMs(row, nowMs)))
+/** @param id `NAME/ID`. */
+export function TransactionPage({ id }: { readonly id: string }): JSX.Element {
+  const [name = '', ...rest] = id.split('/')
+  return <EntryPage kind="saga" name={name} id={rest.join('/')} />
+}
+
+/** The overview's panel. */
+export function TransactionCounts({ view }: { readonly view: ConsoleView }): JSX.Element {
+  const names = transactionNames()
+  const count = (status: string, classes = 'num'): Column<WorkName> => [
+    statusText(status),
+    ({ name, counts }) => (
+      <a href={workHref({ kind: 'saga', name }, { status })}>
+        {counts[status] === undefined ? 'list' : formatCount(counts[status])}
+      </a>
+    ),
+    classes,
+  ]
   return (
-    <>
-      <p class="keys w">
-        {kinds.map((kind) => (
-          <span class="key" key={kind}>
-            <span class="bar">
-              <i class={kind} />
-            </span>
-            {kind}
-          </span>
-        ))}
-        <span class="q">whole width: {formatDuration(longestMs)}</span>
-      </p>
-      <table aria-label="Transactions">
-        <thead>
-          <tr>
-            <th scope="col">id</th>
-            {!short && (
-              <th scope="col" class="w">
-                name
-              </th>
-            )}
-            <th scope="col">state</th>
-            <th scope="col" class="w steps-column">
-              steps
-            </th>
-            {!short && (
-              <th scope="col" class="w">
-                began
-              </th>
-            )}
-            <th scope="col" class="num">
-              took
-            </th>
-          </tr>
-        </thead>
-        <tbody>
-          {list.map((row) => (
-            <tr
-              key={row.key}
-              class={`${row.group === 'stuck' ? 'hot b' : ''} ${row.old && row.group !== 'ended' ? 'old' : ''}`}
-              data-saga={row.id}
-              data-status={row.status}
-            >
-              <th scope="row" class="mono id">
-                <a href={hrefOf('transactions', row.key)} title={row.id}>
-                  {row.id}
-                </a>
-                <AsOf old={row.old && row.group !== 'ended'} atMs={row.atMs} />
-              </th>
-              {!short && <td class="w reason">{row.name}</td>}
-              <td class="reason">
-                <Progress of={row} />
-              </td>
-              <td class="w">
-                <Bar of={row} longestMs={Math.max(longestMs, lengthMs(row, nowMs))} nowMs={nowMs} />
-              </td>
-              {!short && (
-                <td class="w">
-                  <When atMs={row.startedAtMs} />
-                </td>
-              )}
-              <td class="num">
-                <Quantity of={timeParts(lengthMs(row, nowMs))} />
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </>
+    <Panel
+      id="sagas"
+      title="Transactions"
+      size="c8"
+      aside={<a href={hrefOf('transactions')}>all statuses</a>}
+    >
+      {names.length === 0 ? (
+        <EmptyState title="None yet">
+          {view.page ? <a href={view.page}>Use the application</a> : 'Start a saga'}, and its
+          transactions appear here.
+        </EmptyState>
+      ) : (
+        <ColumnTable<WorkName>
+          label="Transactions"
+          rows={names}
+          keyOf={({ name }) => name}
+          columns={[
+            ['name', ({ name }) => <a href={workHref({ kind: 'saga', name })}>{name}</a>, 'wraps'],
+            count('running'),
+            count('parked', 'num w'),
+            count('rolled-back', 'num w'),
+            count('committed'),
+          ]}
+        />
+      )}
+    </Panel>
   )
 }

@@ -2,7 +2,6 @@
  * The action log: who did what to which work, and how it ended.
  */
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { ActionPage, LoggedAction } from '../../work/action-log.ts'
 import { visibleText } from '../../work/visible-text.ts'
 import { workHref } from '../frame/route.ts'
@@ -11,13 +10,14 @@ import { EmptyState, Head } from '../parts/panel.tsx'
 import { formatCount, pluralize } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
 import { conditionTexts } from '../search/filter-parameters.ts'
+import { useCursors } from './entries.ts'
 import { kinds } from './kinds.ts'
 import { Pager } from './list.tsx'
 import { Failure, statusText } from './parts.tsx'
 import { useWork } from './requests.ts'
 
 export function ActionLog(): JSX.Element {
-  const [cursors, turn] = useState<readonly string[]>([])
+  const [cursors, turn] = useCursors('actions')
   const { output, error } = useWork<ActionPage>('actions', { after: cursors.at(-1) })
   return (
     <>

@@ -7,7 +7,14 @@ import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { parseExactJson } from '../../work/forms/exact-json.ts'
-import type { WorkAction, WorkActResult, WorkKind, WorkTarget } from '../../work/types.ts'
+import { addResults, describeReason, noResult } from '../../work/results.ts'
+import type {
+  WorkAction,
+  WorkActResult,
+  WorkEntry,
+  WorkKind,
+  WorkTarget,
+} from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
 import { Modal, notify, showDialog } from '../parts/dialog.tsx'
 import { formatCount, pluralize } from '../parts/quantity.tsx'
@@ -48,8 +55,17 @@ const progress: Signal<string | undefined> = signal(undefined)
 /** The progress of counting. Clearing it stops the count. */
 const counting: Signal<string | undefined> = signal(undefined)
 
+/** The action skips an entry that has changed since it was shown. A process of 0.6 gives no revisions. */
+export const toTarget = (entries: readonly WorkEntry[]): WorkTarget => ({
+  ids: entries.map(({ id }) => id),
+  revisions: entries.map(({ revision, status }) => revision ?? status),
+})
+
 export function Actions(
-  props: Subject & { readonly actions: readonly WorkAction[]; done?(action: WorkAction): void },
+  props: Subject & {
+    readonly actions: readonly WorkAction[]
+    done?(action: WorkAction, result: WorkActResult): void
+  },
 ): JSX.Element | null {
   const [isBusy, setBusy] = useState(false)
   // A disabled button would lose the focus that the dialog gives back.
@@ -63,13 +79,13 @@ export function Actions(
     isPressed.current = false
     if (subject === undefined || fields === undefined) return
     setBusy(true)
-    const succeeded = await run({ ...subject, target: { ...subject.target, ...fields } }, action)
+    const result = await run({ ...subject, target: { ...subject.target, ...fields } }, action)
     setBusy(false)
     revision.value += 1
-    if (succeeded) props.done?.(action)
+    if (result !== undefined) props.done?.(action, result)
   }
   const buttons = props.actions.map((action) => {
-    const { verb, isHard } = actionLabels[action]
+    const { verb, verbForAll = verb.replace(/^\w+/, '$& all'), isHard } = actionLabels[action]
     const isPrimary = isImmediate(props.target, action)
     return (
       <button
@@ -79,7 +95,7 @@ export function Actions(
         disabled={isBusy}
         onClick={() => void press(action)}
       >
-        {props.target.filter ? verb.replace(/^\w+/, '$& all') : verb}
+        {props.target.filter ? verbForAll : verb}
         {!isPrimary && ' …'}
       </button>
     )
@@ -121,7 +137,8 @@ async function withCount(subject: Subject, action: WorkAction): Promise<Subject 
     conditions !== '' && `Filter: ${conditions}.`,
     !isExact && 'Counting was stopped, so more may match. They are included.',
     unsearched > 0 && `Left out: ${pluralize(unsearched, 'input')} that could not be searched.`,
-    kind !== 'schedule' && 'Those that get this status later are left out.',
+    (kind !== 'schedule' || target.digests) &&
+      'Those that change or get this status later are left out.',
   ]
   const what = `${isExact ? '' : 'at least '}${describe(count)} of ${name}`
   return { ...subject, target, what, note: notes.filter(Boolean).join(' ') }
@@ -151,37 +168,73 @@ async function confirmAction(
     : undefined
 }
 
-/** @returns whether it ended without a failure. */
-async function run({ kind, name, target, what }: Subject, action: WorkAction): Promise<boolean> {
-  const { verb, done } = actionLabels[action]
-  const isMany = target.filter !== undefined || (target.ids?.length ?? 0) > 1
-  let [applied, skipped] = [0, 0]
-  const counts = (): string =>
-    `${done} ${pluralize(applied, kinds[kind].one, kinds[kind].many)}.` +
-    (skipped === 0 ? '' : ` Skipped ${formatCount(skipped)} whose status did not allow it.`)
-  let result: Partial<WorkActResult> = {}
-  if (target.filter !== undefined) progress.value = counts()
+/** @returns `undefined` after a failure. */
+async function run(subject: Subject, action: WorkAction): Promise<WorkActResult | undefined> {
+  const { kind, name, target } = subject
+  const { verb } = actionLabels[action]
+  let total = noResult
+  let next: string | undefined
+  if (target.filter !== undefined) progress.value = describeCounts(subject, action, total)
   do {
-    const countMax = target.countMax && target.countMax - applied - skipped
-    const body = { kind, name, action, ...target, countMax, after: result.next }
-    result = await request<WorkActResult>('act', {}, body).catch((failure) => ({ failure }))
-    applied += result.applied ?? 0
-    skipped += result.skipped ?? 0
-    if (progress.value !== undefined) progress.value = counts()
-  } while (result.next !== undefined && progress.value !== undefined)
+    const countMax = target.countMax && target.countMax - total.applied - total.skipped
+    const body = { kind, name, action, ...target, countMax, after: next }
+    const result = await request<WorkActResult>('act', {}, body).catch(
+      (failure): WorkActResult => ({ ...noResult, failure }),
+    )
+    total = addResults(total, result)
+    next = result.next
+    if (progress.value !== undefined) progress.value = describeCounts(subject, action, total)
+  } while (next !== undefined && progress.value !== undefined)
   progress.value = undefined
-  const { failure, next } = result
+  const { applied, skipped, followers = 0, failure } = total
   if (failure !== undefined) {
-    const unknownNote =
-      failure.outcome === 'unknown' ? 'The last request may have taken effect.' : ''
-    const before = applied > 0 ? counts() : unknownNote === '' ? 'Nothing was changed.' : ''
+    const isUnknown = failure.outcome === 'unknown'
+    const before = applied > 0 ? describeCounts(subject, action, total) : ''
+    const after = isUnknown
+      ? 'The last request may have taken effect.'
+      : before
+        ? ''
+        : 'Nothing was changed.'
     void showDialog({
       title: `${verb} failed`,
-      say: `${failure.message}\n\n${before} ${unknownNote}`.trim(),
+      say: `${failure.message}\n\n${`${before} ${after}`.trim()}`,
     })
-  } else if (isMany) notify(next === undefined ? counts() : `Stopped. ${counts()}`)
-  else notify(applied > 0 ? `${done} ${what}.` : 'Nothing changed: its status does not allow it.')
-  return failure === undefined
+    return undefined
+  }
+  // What was confirmed but no longer matches the filter is never listed, so the server cannot count it.
+  const lost =
+    next === undefined ? Math.max(0, (target.countMax ?? 0) - applied - skipped - followers) : 0
+  const sentences = [
+    next !== undefined && 'Stopped.',
+    describeCounts(subject, action, total),
+    ...(total.reasons ?? []).map(describeReason),
+    lost > 0 && `Skipped ${formatCount(lost)} that changed after the count.`,
+  ].filter(Boolean)
+  // A toast would vanish before its reasons are read.
+  if (skipped + lost === 0) notify(sentences.join(' '))
+  else
+    void showDialog({
+      title: `${verb}: ${formatCount(skipped + lost)} skipped`,
+      say: sentences.join('\n\n'),
+    })
+  return total
+}
+
+function describeCounts(subject: Subject, action: WorkAction, result: WorkActResult): string {
+  const { kind, target, what } = subject
+  const { one, many } = kinds[kind]
+  const { verb, done } = actionLabels[action]
+  const { applied, requested = 0, followers = 0 } = result
+  const isMany = target.filter !== undefined || (target.ids?.length ?? 0) > 1
+  const describe = (count: number) => (isMany ? pluralize(count, one, many) : what)
+  const sentences = [
+    applied === 0 && 'Nothing was changed.',
+    applied > requested && `${done} ${describe(applied - requested)}.`,
+    requested > 0 && `${verb} is requested for ${describe(requested)}.`,
+    followers > 0 &&
+      `${pluralize(followers, 'other message')} of the same key went back to the queue too.`,
+  ]
+  return sentences.filter(Boolean).join(' ')
 }
 
 export function ActionDialogs(): JSX.Element | null {
@@ -231,7 +284,8 @@ function Fields({ request }: { readonly request: Form }): JSX.Element {
     form.value = undefined
     resolve(fields)
   }
-  function submit(): void {
+  function submit(event: SubmitEvent): void {
+    event.preventDefault()
     if (typeof parsed === 'string') return
     if (isCopy) close(json === input ? {} : { input: parsed.payload })
     else close(isSignal ? { signal: { name: text.trim(), ...parsed } } : { reason: text.trim() })
@@ -239,50 +293,51 @@ function Fields({ request }: { readonly request: Form }): JSX.Element {
   const isFilled = (isCopy ? json : text).trim() !== '' && typeof parsed !== 'string'
   return (
     <Modal label={title} closed={() => close()}>
-      <h2>{title}</h2>
-      <p>{say}</p>
-      {!isCopy && (
-        <label>
-          {isSignal ? 'Signal name' : 'Reason'}
-          <input
-            data-first
-            list={isSignal ? 'signals' : undefined}
-            maxLength={isSignal ? 150 : 500}
-            value={text}
-            onInput={({ currentTarget }) => setText(currentTarget.value)}
-          />
-        </label>
-      )}
-      <datalist id="signals">
-        {signals.map((name) => (
-          <option key={name} value={name} />
-        ))}
-      </datalist>
-      {(isSignal || isCopy) && (
-        <label>
-          {isCopy ? 'Input' : 'Payload'}{' '}
-          {typeof parsed === 'string' ? <b class="bad">{parsed}</b> : <small>as JSON</small>}
-          <textarea
-            class="json"
-            rows={isCopy ? 12 : 5}
-            value={json}
-            onInput={({ currentTarget }) => setJson(currentTarget.value)}
-          />
-        </label>
-      )}
-      <div class="row">
-        <button type="button" onClick={() => close()}>
-          Leave it
-        </button>
-        <button
-          type="button"
-          class={actionLabels[action].isHard ? 'danger' : 'go'}
-          disabled={!isFilled}
-          onClick={submit}
-        >
-          {isSignal ? 'Send signal' : actionLabels[action].verb}
-        </button>
-      </div>
+      <form onSubmit={submit}>
+        <h2>{title}</h2>
+        <p>{say}</p>
+        {!isCopy && (
+          <label>
+            {isSignal ? 'Signal name' : 'Reason'}
+            <input
+              data-first
+              list={isSignal ? 'signals' : undefined}
+              maxLength={isSignal ? 150 : 500}
+              value={text}
+              onInput={({ currentTarget }) => setText(currentTarget.value)}
+            />
+          </label>
+        )}
+        <datalist id="signals">
+          {signals.map((name) => (
+            <option key={name} value={name} />
+          ))}
+        </datalist>
+        {(isSignal || isCopy) && (
+          <label>
+            {isCopy ? 'Input' : 'Payload'}{' '}
+            {typeof parsed === 'string' ? <b class="bad">{parsed}</b> : <small>as JSON</small>}
+            <textarea
+              class="json"
+              rows={isCopy ? 12 : 5}
+              value={json}
+              onInput={({ currentTarget }) => setJson(currentTarget.value)}
+            />
+          </label>
+        )}
+        <div class="row">
+          <button type="button" onClick={() => close()}>
+            Leave it
+          </button>
+          <button
+            type="submit"
+            class={actionLabels[action].isHard ? 'danger' : 'go'}
+            disabled={!isFilled}
+          >
+            {isSignal ? 'Send signal' : actionLabels[action].verb}
+          </button>
+        </div>
+      </form>
     </Modal>
   )
 }

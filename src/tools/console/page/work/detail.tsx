@@ -2,20 +2,21 @@
  * The page of one entry: its facts, values, attempts, timeline and log, and the actions that its status allows.
  */
 import type { JSX } from 'preact'
+import type { ActionPage } from '../../work/action-log.ts'
 import type { WorkDetail, WorkKind, WorkLogLine } from '../../work/types.ts'
 import { apiUrl } from '../data/view.ts'
 import { EntryForms } from '../forms/buttons.tsx'
-import { workHref } from '../frame/route.ts'
+import { route, workHref } from '../frame/route.ts'
 import { Copy, jsonText } from '../parts/copy.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { When } from '../parts/when.tsx'
 import { Activity, Difference, Streams } from '../runs/run-parts.tsx'
-import { Actions } from './actions.tsx'
+import { Actions, toTarget } from './actions.tsx'
 import { kinds } from './kinds.ts'
 import { Obstacles } from './obstacles.tsx'
-import { Attempts, Facts, Failure, Status, Value } from './parts.tsx'
-import { toQueryString, useWork } from './requests.ts'
+import { Attempts, EntryStatus, Facts, Failure, Value } from './parts.tsx'
+import { brokerPollMs, namesByKind, toQueryString, useWork } from './requests.ts'
 import { Timeline } from './timeline.tsx'
 
 export function EntryPage(props: {
@@ -25,12 +26,19 @@ export function EntryPage(props: {
 }): JSX.Element {
   const { kind, name, id } = props
   const { page, title, one } = kinds[kind]
-  const { output: detail, error } = useWork<WorkDetail | null>('show', { kind, name, id })
+  const revision = route.value.query.get('revision') ?? undefined
+  const isListed = namesByKind.value[kind]?.output?.names.some((item) => item.name === name)
+  const isOnBroker = namesByKind.value[kind]?.output?.isBroker === true && !isListed
+  const { output: detail, error } = useWork<WorkDetail | null>(
+    'show',
+    { kind, name, id, revision },
+    isOnBroker ? brokerPollMs : undefined,
+  )
   const list = workHref({ kind, name })
   const input = detail?.values.find(({ label }) => label === 'Input')?.value
   const say = detail && (
     <>
-      <Status kind={kind} status={detail.leaseExpiredAtMs ? 'lease-expired' : detail.status} />{' '}
+      <EntryStatus entry={detail} />{' '}
       {detail.activity ? (
         <Activity of={detail.activity} after={detail.status} />
       ) : (
@@ -47,13 +55,15 @@ export function EntryPage(props: {
             <Actions
               kind={kind}
               name={name}
-              target={{ ids: [id] }}
+              target={toTarget([detail])}
               what={`${one} ${id}`}
               actions={detail.actions}
               signals={detail.signals}
               step={detail.parkedStep}
               input={input && 'json' in input ? jsonText(input.json) : undefined}
-              done={(action) => action === 'discard' && location.replace(list)}
+              done={(action, { applied }) =>
+                action === 'discard' && applied > 0 && location.replace(list)
+              }
             />
           </div>
         )}
@@ -62,14 +72,54 @@ export function EntryPage(props: {
       {detail === undefined && error === undefined && <p class="q">Loading …</p>}
       {detail === null && (
         <section class="panel">
-          <EmptyState title={`The store has no such ${one}`}>
-            It may have been discarded, or deleted at the end of its retention.
-          </EmptyState>
+          <Absent {...props} isOnBroker={isOnBroker} />
         </section>
       )}
       {detail?.status === 'waiting' && <Obstacles kind={kind} name={name} isOfEntry />}
       {detail && <EntryPanels detail={detail} />}
     </>
+  )
+}
+
+/** A message leaves no record, so only the action log can tell what became of it. */
+function Absent(props: {
+  readonly kind: WorkKind
+  readonly name: string
+  readonly id: string
+  readonly isOnBroker: boolean
+}): JSX.Element {
+  const { kind, name, id, isOnBroker } = props
+  const isMessage = kind === 'message' || kind === 'outbox'
+  const { output } = useWork<ActionPage>('actions', { limit: 200 }, 60_000)
+  const last = output?.actions.find(
+    (action) =>
+      action.kind === kind && action.name === name && action.applied && action.ids?.includes(id),
+  )
+  const title = `The store has no such ${kinds[kind].one}`
+  const by = last && (
+    <>
+      <When atMs={last.atMs} /> by {last.user ?? 'an operator'}
+    </>
+  )
+  if (last?.action === 'discard')
+    return <EmptyState title={title}>It was discarded at {by}.</EmptyState>
+  if (!isMessage)
+    return (
+      <EmptyState title={title}>
+        It may have been discarded, or deleted at the end of its retention.
+      </EmptyState>
+    )
+  if (last?.action !== 'retry')
+    return (
+      <EmptyState title={title}>
+        It is stored only until it is delivered, cancelled or discarded.
+      </EmptyState>
+    )
+  return (
+    <EmptyState title={isOnBroker ? 'It is no longer a dead letter' : 'Delivered'}>
+      It was retried at {by}
+      {isOnBroker ? '' : ', and has been handled since'}.
+    </EmptyState>
   )
 }
 
@@ -83,7 +133,13 @@ function EntryPanels({ detail }: { readonly detail: WorkDetail }): JSX.Element {
           <div>{note}</div>
         </div>
       ))}
-      {detail.difference && <Difference of={detail.difference} checkAtMs={detail.dueAtMs} />}
+      {detail.difference && (
+        <Difference
+          of={detail.difference}
+          checkAtMs={detail.dueAtMs}
+          isCancelled={detail.flags?.includes('cancel-requested') === true}
+        />
+      )}
       <div class="c8 stack work">
         {timeline && <Timeline steps={timeline} of={detail} />}
         {detail.streams && <Streams of={detail.streams} />}
@@ -108,7 +164,15 @@ function EntryPanels({ detail }: { readonly detail: WorkDetail }): JSX.Element {
         <Facts facts={facts} />
         <p class="more">
           <a
-            href={apiUrl('work/show', toQueryString({ kind: detail.kind, name: detail.name, id }))}
+            href={apiUrl(
+              'work/show',
+              toQueryString({
+                kind: detail.kind,
+                name: detail.name,
+                id,
+                revision: detail.revision,
+              }),
+            )}
             download={`${id}.json`}
           >
             Download as JSON

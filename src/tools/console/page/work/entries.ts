@@ -3,6 +3,7 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import type { WorkEntry, WorkPage } from '../../work/types.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { type Parameters, poll, request, revision, toQueryString } from './requests.ts'
 
 export interface Entries extends Partial<WorkPage> {
@@ -19,6 +20,7 @@ export function useEntries(
   list: Parameters,
   after: string | undefined,
   isFrozen: boolean,
+  everyMs = 3_000,
 ): Entries {
   const key = toQueryString({ ...list, after })
   const [shown, setShown] = useState<Entries & { readonly key?: string }>({})
@@ -38,7 +40,8 @@ export function useEntries(
         ;[entries, next] = [[...entries, ...page.entries], page.next]
         const isSearching =
           next !== undefined && entries.length < pageSize && requests < requestsMax
-        if (!isSearching || requests > 2) setShown({ key, entries, next, isSearching })
+        if (!isSearching || requests > 2)
+          setShown({ key, entries, next, isSearching, isPartial: page.isPartial })
         if (!isSearching) return
       }
     }
@@ -49,11 +52,28 @@ export function useEntries(
       setShown((last) => ({ ...(last.key === key && last), key, error: message }))
     }
 
-    const stop = poll(() => read().catch(onError), 3_000)
+    const stop = poll(() => read().catch(onError), everyMs)
     return () => {
       isCurrent = false
       stop()
     }
   }, [key, isFrozen, revision.value])
   return shown.key === key ? shown : { isSearching: true }
+}
+
+/**
+ * The cursors of the pages before this one. They are kept in the address, so that Back from an entry returns to its page.
+ * @param list identifies the list. The cursors of another, such as before a change of the filter, are ignored.
+ */
+export function useCursors(
+  list: string,
+): readonly [readonly string[], (to: readonly string[]) => void] {
+  const [text, change] = useAddressText('page')
+  const saved = new URLSearchParams(text)
+  const cursors = saved.get('of') === list ? saved.getAll('after') : []
+  function turn(to: readonly string[]): void {
+    const pairs = [['of', list], ...to.map((cursor) => ['after', cursor])]
+    change(to.length === 0 ? '' : String(new URLSearchParams(pairs)))
+  }
+  return [cursors, turn]
 }

@@ -46,8 +46,12 @@ export function useFilter(statuses: readonly WorkStatus[], { counts }: WorkName)
     const nowMs = Math.floor(view.peek()?.nowMs ?? Date.now())
     const bounds = period?.[1](nowMs) ?? { fromMs: timeParam('from'), toMs: timeParam('to') }
     return { status: requested?.status ?? first, ...bounds, ...parseConditions(query) }
-  }, [String(query)])
+  }, [filterKeyOf(query)])
 }
+
+/** Turning a page must not move the bounds of "Last hour". */
+export const filterKeyOf = (query: URLSearchParams): string =>
+  String(new URLSearchParams([...query].filter(([name]) => name !== 'page')))
 
 export function Tabs(props: {
   readonly statuses: readonly WorkStatus[]

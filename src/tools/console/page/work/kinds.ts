@@ -76,7 +76,7 @@ export const kinds: Readonly<Record<WorkKind, KindLabels>> = {
       retry:
         'Consumers get them at once, with fresh attempts. One letter of a parked key restores the whole key.',
       cancel: 'The message is deleted before a consumer gets it.',
-      discard: 'The dead letter is deleted. A parked key is released with its last one.',
+      discard: 'The dead letter is deleted. Messages that wait behind it go back to the queue.',
       pause:
         'No consumer gets a message until the queue is resumed, also after a restart. Handlers in progress finish.',
     },
@@ -142,6 +142,8 @@ export const kinds: Readonly<Record<WorkKind, KindLabels>> = {
 
 export interface ActionLabels {
   readonly verb: string
+  /** The button for all that match a filter. Default: the verb with "all" after its first word. */
+  readonly verbForAll?: string
   readonly done: string
   readonly effect: string
   /** It cannot be undone. */
@@ -175,7 +177,7 @@ export const actionLabels: Readonly<Record<WorkAction, ActionLabels>> = {
     effect: 'No process starts new work until it is resumed. Work in flight finishes.',
   },
   resume: { verb: 'Resume', done: 'Resumed', effect: 'Work starts again.', isImmediate: true },
-  'run-now': { verb: 'Run now', done: 'Started', effect: 'It runs now, ahead of its time.' },
+  'run-now': { verb: 'Run now', done: 'Made due', effect: 'It runs now, ahead of its time.' },
   reschedule: { verb: 'Reschedule', done: 'Rescheduled', effect: 'Its time or priority changes.' },
   'run-again': {
     verb: 'Run again',
@@ -190,12 +192,13 @@ export const actionLabels: Readonly<Record<WorkAction, ActionLabels>> = {
   },
   'roll-back': {
     verb: 'Roll back',
-    done: 'Rolling back',
+    done: 'Rolled back',
     effect: 'Completed steps are compensated. First verify that the pivot did not take effect.',
     isHard: true,
   },
   force: {
     verb: 'Force end',
+    verbForAll: 'Force all to end',
     done: 'Ended',
     effect: 'It ends as failed, with no further step or compensation.',
     isHard: true,

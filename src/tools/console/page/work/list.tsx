@@ -2,7 +2,8 @@
  * The entries of one name: status tabs, filters, pages, selection and bulk actions.
  */
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
+import { sharesIds } from '../../work/results.ts'
 import { anyStatus } from '../../work/search/report.ts'
 import type { WorkEntry, WorkKind, WorkName, WorkStatus } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
@@ -17,12 +18,12 @@ import { ErrorGroups } from '../search/error-groups.tsx'
 import { isNarrowed, needsSearch, toParameters } from '../search/filter-parameters.ts'
 import { SearchProgress, type SearchScope } from '../search/search-progress.tsx'
 import { useSearch } from '../search/use-search.ts'
-import { Actions } from './actions.tsx'
-import { useEntries } from './entries.ts'
-import { Filters, Tabs, useFilter } from './filters.tsx'
+import { Actions, toTarget } from './actions.tsx'
+import { useCursors, useEntries } from './entries.ts'
+import { Filters, filterKeyOf, Tabs, useFilter } from './filters.tsx'
 import { kinds } from './kinds.ts'
-import { Failure, Status, statusText } from './parts.tsx'
-import { toQueryString, useNames } from './requests.ts'
+import { Failure, Flags, Status, statusText } from './parts.tsx'
+import { brokerPollMs, revision, toQueryString, useNames } from './requests.ts'
 
 interface WorkListProps {
   readonly kind: WorkKind
@@ -39,6 +40,25 @@ export function WorkList({ kind, name }: WorkListProps): JSX.Element {
       <Failure error={error} />
       {output && <FilteredList key={name} kind={kind} of={of} statuses={output.statuses} />}
       {!output && !error && <p class="q">Loading …</p>}
+    </section>
+  )
+}
+
+const brokerStatuses: readonly WorkStatus[] = [{ status: 'dead', tone: 'bad', actions: ['retry'] }]
+
+/** A broker lists no queues, so the count comes from a process. */
+export function BrokerLetters(props: {
+  readonly name: string
+  readonly count: number
+}): JSX.Element {
+  const { name, count } = props
+  useEffect(() => {
+    revision.value += 1
+  }, [count])
+  const of = { name, counts: { dead: count }, actions: [] }
+  return (
+    <section class="panel work" aria-label={`Dead letters of ${name}`}>
+      <FilteredList key={name} kind="message" of={of} statuses={brokerStatuses} />
     </section>
   )
 }
@@ -94,15 +114,17 @@ interface ListProps extends SearchScope {
 
 function PagedList(props: ListProps): JSX.Element {
   const { kind, of, filter } = props
-  const [cursors, setCursors] = useState<readonly string[]>([])
-  const [ids, select] = useState<readonly string[]>([])
+  const [cursors, setCursors] = useCursors(`${filter.status} ${filterKeyOf(route.value.query)}`)
+  const [selected, select] = useState<readonly WorkEntry[]>([])
+  const everyMs = props.statuses === brokerStatuses ? brokerPollMs : undefined
   const list = { kind, name: of.name, ...toParameters(filter) }
   const {
     entries = [],
     next,
     error,
     isSearching,
-  } = useEntries(list, cursors.at(-1), ids.length > 0)
+    isPartial,
+  } = useEntries(list, cursors.at(-1), selected.length > 0, everyMs)
   const turn = (to: readonly string[]): void => {
     select([])
     setCursors(to)
@@ -113,13 +135,16 @@ function PagedList(props: ListProps): JSX.Element {
       <SelectableRows
         {...props}
         entries={entries}
-        ids={ids}
+        selected={selected}
         select={select}
         done={() => turn([])}
       />
       {isSearching && !error && <p class="none">Loading …</p>}
       {entries.length === 0 && !isSearching && !error && (
         <NoEntries {...props} isLater={cursors.length > 0} isPartial={next !== undefined} />
+      )}
+      {isPartial && (
+        <p class="more">Not all of the store has been checked, so entries may be missing.</p>
       )}
       <Pager cursors={cursors} next={isSearching ? undefined : next} turn={turn} />
     </>
@@ -128,7 +153,7 @@ function PagedList(props: ListProps): JSX.Element {
 
 function SearchResults(props: ListProps): JSX.Element {
   const { kind, of, filter } = props
-  const [ids, select] = useState<readonly string[]>([])
+  const [selected, select] = useState<readonly WorkEntry[]>([])
   const search = useSearch({ kind, name: of.name, ...toParameters(filter) })
   const { entries, phase, error } = search
   return (
@@ -138,7 +163,7 @@ function SearchResults(props: ListProps): JSX.Element {
       <SelectableRows
         {...props}
         entries={entries}
-        ids={ids}
+        selected={selected}
         select={select}
         done={() => select([])}
       />
@@ -169,18 +194,18 @@ function NoEntries(
 function SelectableRows(
   props: ListProps & {
     readonly entries: readonly WorkEntry[]
-    readonly ids: readonly string[]
-    select(ids: readonly string[]): void
+    /** As they were when they were ticked. */
+    readonly selected: readonly WorkEntry[]
+    select(entries: readonly WorkEntry[]): void
     done(): void
   },
 ): JSX.Element | null {
-  const { kind, of, filter, statuses, entries, ids, select, done } = props
+  const { kind, of, filter, statuses, entries, selected, select, done } = props
   const { one, many } = kinds[kind]
   if (entries.length === 0) return null
   const isAny = filter.status === anyStatus
   const actionsOf = (status: string) =>
     statuses.find((item) => item.status === status)?.actions ?? []
-  const selected = isAny ? entries.filter(({ id }) => ids.includes(id)) : []
   const actions = actionsOf(selected[0]?.status ?? filter.status).filter((action) =>
     selected.every(({ status }) => actionsOf(status).includes(action)),
   )
@@ -192,18 +217,18 @@ function SelectableRows(
     <>
       {maySelect && (
         <div class="row bulk">
-          <span class="q">{ids.length > 0 ? `${ids.length} selected` : all}</span>
+          <span class="q">{selected.length > 0 ? `${selected.length} selected` : all}</span>
           <Actions
             kind={kind}
             name={of.name}
             actions={actions}
             done={done}
-            target={ids.length > 0 ? { ids } : { filter }}
-            what={pluralize(ids.length, one, many)}
+            target={selected.length > 0 ? toTarget(selected) : { filter }}
+            what={pluralize(selected.length, one, many)}
           />
         </div>
       )}
-      <Rows entries={entries} hasStatus={isAny} {...(maySelect && { ids, select })} />
+      <Rows entries={entries} hasStatus={isAny} {...(maySelect && { selected, select })} />
     </>
   )
 }
@@ -256,27 +281,33 @@ function IdLink({ entry }: { readonly entry: WorkEntry }): JSX.Element {
   )
 }
 
+const keyOf = ({ kind, id, revision }: WorkEntry): string =>
+  sharesIds(kind) ? `${revision} ${id}` : id
+
+const includes = (entries: readonly WorkEntry[], entry: WorkEntry): boolean =>
+  entries.some((other) => keyOf(other) === keyOf(entry))
+
 function Rows(props: {
   readonly entries: readonly WorkEntry[]
   readonly hasStatus: boolean
-  readonly ids?: readonly string[]
-  select?(ids: readonly string[]): void
+  readonly selected?: readonly WorkEntry[]
+  select?(entries: readonly WorkEntry[]): void
 }): JSX.Element {
-  const { entries, hasStatus, ids = [], select } = props
+  const { entries, hasStatus, selected = [], select } = props
   const has = (field: keyof WorkEntry): boolean => entries.some((item) => item[field] !== undefined)
   const [hasTime, hasAttempts] = [has('atMs'), has('attempts')]
   const hasDue = has('dueAtMs') && !has('activity')
   const hasDetails = has('activity') || has('error') || has('preview') || entries.some(summaryOf)
   const time = (entries[0] && kinds[entries[0].kind].time) ?? 'since'
-  const checkbox = (label: string, rowIds: readonly string[]) =>
+  const checkbox = (label: string, rows: readonly WorkEntry[]) =>
     select && (
       <input
         type="checkbox"
         aria-label={label}
-        checked={rowIds.every((id) => ids.includes(id))}
+        checked={rows.every((row) => includes(selected, row))}
         onChange={({ currentTarget }) => {
-          const others = ids.filter((id) => !rowIds.includes(id))
-          select(currentTarget.checked ? [...others, ...rowIds] : others)
+          const others = selected.filter((entry) => !includes(rows, entry))
+          select(currentTarget.checked ? [...others, ...rows] : others)
         }}
       />
     )
@@ -284,14 +315,7 @@ function Rows(props: {
     <table class="entries" aria-label="Entries">
       <thead>
         <tr>
-          {select && (
-            <td class="box">
-              {checkbox(
-                'Select this page',
-                entries.map(({ id }) => id),
-              )}
-            </td>
-          )}
+          {select && <td class="box">{checkbox('Select this page', entries)}</td>}
           <th scope="col">id</th>
           {hasStatus && <th scope="col">status</th>}
           {hasDetails && <th scope="col">details</th>}
@@ -314,10 +338,11 @@ function Rows(props: {
       </thead>
       <tbody>
         {entries.map((entry) => (
-          <tr key={entry.id} data-entry={entry.id}>
-            {select && <td class="box">{checkbox(`Select ${entry.id}`, [entry.id])}</td>}
+          <tr key={keyOf(entry)} data-entry={entry.id}>
+            {select && <td class="box">{checkbox(`Select ${entry.id}`, [entry])}</td>}
             <th scope="row">
               <IdLink entry={entry} />
+              <Flags entry={entry} />
               <EntryLabels entry={entry} />
             </th>
             {hasStatus && (

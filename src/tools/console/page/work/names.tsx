@@ -3,9 +3,9 @@
  */
 
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { WorkKind, WorkName } from '../../work/types.ts'
 import { NameForms } from '../forms/buttons.tsx'
+import { useAddressText } from '../frame/address-state.ts'
 import { workHref } from '../frame/route.ts'
 import { HistoryCharts, hasHistory } from '../history/history-charts.tsx'
 import { LastHour, useLastHour } from '../history/last-hour.tsx'
@@ -24,7 +24,7 @@ import { namesByKind, useNames } from './requests.ts'
 const namesMax = 200
 
 export function KindPage({ kind }: { readonly kind: WorkKind }): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   return (
     <>
       <Head title={kinds[kind].title}>

@@ -2,7 +2,14 @@
  * The small parts of the pages of stored work: a status, facts, a value and attempts.
  */
 import { Fragment, type JSX } from 'preact'
-import type { WorkAttempt, WorkFact, WorkKind, WorkStatus, WorkValue } from '../../work/types.ts'
+import type {
+  WorkAttempt,
+  WorkEntry,
+  WorkFact,
+  WorkKind,
+  WorkStatus,
+  WorkValue,
+} from '../../work/types.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { Copy, JsonView } from '../parts/copy.tsx'
 import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'
@@ -38,6 +45,7 @@ const byStatus = new Map<string, StatusStyle>([
   ['retrying', byTone.warn],
   ['waiting-for-a-worker', byTone.warn],
   ['gone', byTone.bad],
+  ['retried', ['back', '']],
 ])
 
 export function statusStyle(status: string, kind?: WorkKind): StatusStyle {
@@ -58,6 +66,31 @@ export function Status(props: { readonly status: string; readonly kind?: WorkKin
   )
 }
 
+export function Flags({ entry }: { readonly entry: WorkEntry }): JSX.Element {
+  const flags = [...(entry.flags ?? []), ...(entry.leaseExpiredAtMs ? ['lease-expired'] : [])]
+  return (
+    <>
+      {flags.map((flag) => (
+        <Fragment key={flag}>
+          {' '}
+          <State icon={flag === 'paused' ? 'pause' : 'warn'} tone="warn">
+            {statusText(flag)}
+          </State>
+        </Fragment>
+      ))}
+    </>
+  )
+}
+
+export function EntryStatus({ entry }: { readonly entry: WorkEntry }): JSX.Element {
+  return (
+    <>
+      <Status kind={entry.kind} status={entry.status} />
+      <Flags entry={entry} />
+    </>
+  )
+}
+
 export function Failure({ error }: { readonly error: string | undefined }): JSX.Element | null {
   if (error === undefined) return null
   return (
@@ -72,7 +105,13 @@ export function FactValue({ fact }: { readonly fact: WorkFact }): JSX.Element {
   const { text, atMs, durationMs, link, traceId } = fact
   const href = link ? workHref(link) : traceId && hrefOf('traces', traceId)
   if (href) return <a href={href}>{text ?? traceId ?? link?.id ?? link?.name}</a>
-  if (atMs !== undefined) return <When atMs={atMs} withDistance />
+  if (atMs !== undefined)
+    return (
+      <>
+        <When atMs={atMs} withDistance />
+        {text && <p class="q">{text}</p>}
+      </>
+    )
   return <>{durationMs === undefined ? text : formatDuration(durationMs)}</>
 }
 

@@ -13,6 +13,9 @@ export type Parameters = Readonly<Record<string, string | number | undefined>>
 /** Grows after each action, so that everything on the page is read again. */
 export const revision: Signal<number> = signal(0)
 
+/** A broker shows dead letters only by delivering them, and meanwhile hides them from others. */
+export const brokerPollMs = 600_000
+
 const noStore = 'This console has no connection to the store. Use dashboard() or holdfast console.'
 
 export function toQueryString(parameters: Parameters): string {

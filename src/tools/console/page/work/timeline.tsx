@@ -71,6 +71,7 @@ function Step(props: {
   const [isShown, setShown] = useState(status === 'failed' || (isOpen(step) && failures > 0))
   const share = (ms: number): string => `${(100 * ms) / Math.max(1, toMs - fromMs)}%`
   const tookMs = startedAtMs === undefined || endMs === undefined ? undefined : endMs - startedAtMs
+  const hasDuration = step.endedAtMs !== undefined || isOpen(step)
   const style = statusStyle(status)[1] || (type === 'sleep' || type === 'wait' ? 'idle' : '')
   return (
     <li data-step={label}>
@@ -91,7 +92,9 @@ function Step(props: {
               />
             )}
           </span>
-          <span class="num q">{tookMs === undefined ? '' : formatDuration(tookMs)}</span>
+          <span class="num q">
+            {tookMs === undefined || !hasDuration ? '' : formatDuration(tookMs)}
+          </span>
         </summary>
         {isShown && <StepBody step={step} of={of} />}
       </details>

@@ -4,12 +4,14 @@
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { commandFailure } from '../../../../core/observability/publications.ts'
 import type { ActionLog } from '../../work/action-log.ts'
+import { listSelected } from '../../work/batches.ts'
 import type { FormRequest } from '../../work/forms/types.ts'
+import { addResults, noResult, sharesIds } from '../../work/results.ts'
 import { addReports, type SearchReport } from '../../work/search/report.ts'
 import { workSources } from '../../work/sources.ts'
 import type { ActRequest, FindResult, StoredWork } from '../../work/stored-work.ts'
 import { readEach } from '../../work/stores.ts'
-import type { WorkActResult, WorkEntry, WorkKind } from '../../work/types.ts'
+import type { Selected, WorkActResult, WorkEntry, WorkKind } from '../../work/types.ts'
 import { readMergedHistory } from './merged-history.ts'
 import { createMergedLocks } from './merged-locks.ts'
 import { createMergedRules } from './merged-rules.ts'
@@ -45,7 +47,7 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
     },
     async list(kind, name, query) {
       const entries: WorkEntry[] = []
-      let report: SearchReport = {}
+      let report: SearchReport & { isPartial?: true } = {}
       const positions = resumeFrom(await locate(kind, name), query.after)
       for (const { lender, after } of positions) {
         const limit = query.limit - entries.length
@@ -53,7 +55,8 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
           return { ...report, entries, next: toCursor(lender, '') }
         const page = await lender.work.list(kind, name, { ...query, after, limit })
         entries.push(...page.entries)
-        report = addReports(report, page)
+        const isPartial = report.isPartial || page.isPartial
+        report = { ...addReports(report, page), ...(isPartial && { isPartial }) }
         if (page.next !== undefined)
           return { ...report, entries, next: toCursor(lender, page.next) }
       }
@@ -70,7 +73,8 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
         ...(tagged.length > 0 && { tagged }),
         entries: uniqueBy(
           all.flatMap(({ entries }) => entries),
-          ({ kind, name }) => `${kind}/${name}`,
+          ({ kind, name, id, revision }) =>
+            JSON.stringify([kind, name, id, sharesIds(kind) && revision]),
         ),
         failures: uniqueBy(
           all.flatMap(({ failures }) => failures),
@@ -78,10 +82,11 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
         ),
       } satisfies FindResult
     },
-    async show(kind, name, id) {
+    async show(kind, name, id, revision) {
       // All stores are queried, because a new entry can be requested before its name is listed.
-      const all = await queryAll(distinct(kind), ({ work }) => work.show(kind, name, id))
-      return all.find((detail) => detail !== undefined)
+      const all = await queryAll(distinct(kind), ({ work }) => work.show(kind, name, id, revision))
+      const details = all.filter((detail) => detail !== undefined)
+      return details.find((detail) => detail.revision === revision) ?? details[0]
     },
     async act(request) {
       const { kind, name, ids, after } = Object(request) as ActRequest
@@ -112,45 +117,43 @@ async function splitByOwner(
   if (all.length === 1 || ids.length === 0 || ids.length > 1_000)
     return all.slice(0, 1).map((provider) => ({ lender: provider, request }))
   const batches: Batch[] = []
-  let remaining = [...new Set(ids)]
+  const narrow = (selected: readonly Selected[]): ActRequest => ({
+    ...request,
+    ids: selected.map(({ id }) => id),
+    revisions: request.revisions && selected.map(({ revision }) => revision as string),
+  })
+  let remaining = listSelected(request)
   for (const provider of all) {
-    const details = await readEach(remaining, (id) =>
-      provider.work.show(request.kind, request.name, id),
+    const details = await readEach(remaining, ({ id, revision }) =>
+      provider.work.show(request.kind, request.name, id, revision),
     )
-    const ownedIds = remaining.filter((_, at) => details[at] !== undefined)
+    const owned = remaining.filter((_, at) => details[at] !== undefined)
     remaining = remaining.filter((_, at) => details[at] === undefined)
-    if (ownedIds.length > 0)
-      batches.push({ lender: provider, request: { ...request, ids: ownedIds } })
+    if (owned.length > 0) batches.push({ lender: provider, request: narrow(owned) })
   }
   // Absent ids are skipped, and logged as such.
   const provider = batches[0]?.lender ?? (all[0] as Provider)
-  if (remaining.length > 0)
-    batches.push({ lender: provider, request: { ...request, ids: remaining } })
+  if (remaining.length > 0) batches.push({ lender: provider, request: narrow(remaining) })
   return batches
 }
 
 async function applyBatches(batches: readonly Batch[]): Promise<WorkActResult> {
-  const counts: { applied: number; skipped: number; unsearched?: number } = {
-    applied: 0,
-    skipped: 0,
-  }
+  let total = noResult
   for (const { lender, request } of batches) {
-    const done = counts.applied + counts.skipped
+    const done = total.applied + total.skipped
     const countMax = request.countMax && request.countMax - done
     if (done > 0 && countMax === 0) break
     const result = await lender.work
       .act({ ...request, countMax })
       .catch((error: unknown): WorkActResult => {
-        if (counts.applied === 0) throw error
-        return { applied: 0, skipped: 0, failure: commandFailure(error).error }
+        if (total.applied === 0) throw error
+        return { ...noResult, failure: commandFailure(error).error }
       })
-    counts.applied += result.applied
-    counts.skipped += result.skipped
-    if (result.unsearched) counts.unsearched = (counts.unsearched ?? 0) + result.unsearched
-    if (result.failure !== undefined) return { ...counts, failure: result.failure }
-    if (result.next !== undefined) return { ...counts, next: toCursor(lender, result.next) }
+    total = addResults(total, result)
+    if (total.failure !== undefined) return total
+    if (result.next !== undefined) return { ...total, next: toCursor(lender, result.next) }
   }
-  return counts
+  return total
 }
 
 const toCursor = ({ service }: Provider, after: string): string =>

@@ -100,7 +100,8 @@ function createProxy(
     workers: (name) => (name === undefined ? call('workers') : call('workers', name)),
     history: (kind, query) => call('history', kind, query),
     find: (id) => call('find', id),
-    show: (kind, name, id) => call('show', kind, name, id),
+    show: (kind, name, id, revision) =>
+      call('show', kind, name, id, ...(revision ? [revision] : [])),
     act: (request) => call('act', request),
     form: (request) => call('form', request),
     submit: (request) => call('submit', request),

@@ -18,7 +18,7 @@ export interface StoreDirectory {
   distinct(kind: WorkKind): readonly Provider[]
   /** The names of all stores. Counts of one name in several stores are added. */
   names(kind: WorkKind): Promise<KindNames>
-  /** One service for each store that has the name; the first service if none has. */
+  /** One service for each store that has the name; if none has, one with a broker, which lists no names, or the first. */
   locate(kind: WorkKind, name: string): Promise<readonly Provider[]>
 }
 
@@ -35,7 +35,11 @@ export function createStoreDirectory(providers: () => readonly Provider[]): Stor
   const comparisons = new Map<string, { readonly isSame: boolean; readonly atMs: number }>()
   const locations = new Map<
     WorkKind,
-    { readonly held: Map<string, NameSource[]>; readonly atMs: number }
+    {
+      readonly held: Map<string, NameSource[]>
+      readonly broker?: Provider | undefined
+      readonly atMs: number
+    }
   >()
   const keyOf = (kind: WorkKind, pair: readonly Provider[]): string =>
     JSON.stringify([kind, ...pair.map(({ service }) => service).sort()])
@@ -77,10 +81,14 @@ export function createStoreDirectory(providers: () => readonly Provider[]): Stor
         if (isNew) held.set(one.name, [...earlier, { lender, one }])
       }
     }
-    locations.set(kind, { held, atMs: Date.now() })
+    const broker = results.find(({ found }) => found.isBroker)?.lender
+    locations.set(kind, { held, broker, atMs: Date.now() })
     const merged = [...held.values()].map((all) => all.map(({ one }) => one).reduce(mergeNames))
-    const statuses = results.find(({ found }) => found.statuses.length > 0)?.found.statuses ?? []
-    return { kind, statuses, names: merged }
+    // A broker has only some of the statuses.
+    const [statuses = []] = results
+      .map(({ found }) => found.statuses)
+      .sort((a, b) => b.length - a.length)
+    return { kind, statuses, names: merged, ...(broker && { isBroker: true }) }
   }
 
   async function locate(kind: WorkKind, name: string): Promise<readonly Provider[]> {
@@ -94,7 +102,9 @@ export function createStoreDirectory(providers: () => readonly Provider[]): Stor
       !getOwners().every((provider) => provider.isReady())
     )
       await names(kind)
-    return getOwners().length > 0 ? getOwners() : all.slice(0, 1)
+    if (getOwners().length > 0) return getOwners()
+    const broker = locations.get(kind)?.broker
+    return broker ? [broker] : all.slice(0, 1)
   }
 
   return { distinct, names, locate }
@@ -147,6 +157,7 @@ function mergeNames(a: WorkName, b: WorkName): WorkName {
     ...a,
     counts: Object.fromEntries(counts),
     isPartial: a.isPartial || b.isPartial,
+    overdue: (a.overdue ?? 0) + (b.overdue ?? 0) || undefined,
     isPaused: a.isPaused || b.isPaused,
     health: a.health && b.health && mergeHealth(a.health, b.health),
     actions: [...new Set([...a.actions, ...b.actions])],

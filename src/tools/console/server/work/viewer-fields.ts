@@ -19,6 +19,8 @@ export function entryForViewer(entry: WorkEntry): WorkEntry {
     'name',
     'id',
     'status',
+    'revision',
+    'flags',
     'atMs',
     'leaseExpiredAtMs',
     'dueAtMs',

@@ -46,7 +46,13 @@ const routes: Readonly<Record<string, Route>> = {
     return access === 'act' ? found : { ...found, entries: found.entries.map(entryForViewer) }
   },
   async 'GET work/show'(work, { query }, { access }) {
-    const detail = await work.show(kindOf(query), query.get('name') ?? '', query.get('id') ?? '')
+    const revision = query.get('revision') || undefined
+    const detail = await work.show(
+      kindOf(query),
+      query.get('name') ?? '',
+      query.get('id') ?? '',
+      revision,
+    )
     return detail === undefined || access === 'act' ? detail : detailForViewer(detail)
   },
   async 'GET work/actions'(work, { query }, { access }) {
@@ -120,6 +126,7 @@ function parseListQuery(query: URLSearchParams, isOperator: boolean): WorkQuery 
     error: param('error'),
     tally: param('tally') as WorkQuery['tally'],
     hasPreviews: isOperator,
+    hasDigests: query.has('digests') || undefined,
     after: param('after'),
     limit: parseNumber(query, 'limit') ?? pageSize,
   }

@@ -1,7 +1,9 @@
 /**
  * Adds the statuses `abandoned`, `failing` and `old` to a source of decisions. They are not stored, so their counts and lists
- * come from a reading of all unfinished decisions.
+ * come from a reading of all unfinished decisions. A decision has one status, in every list, search and page.
  */
+
+import { requireOneOf } from '../../../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore } from '../../../../core/ports/record-store.ts'
 import type { WatchedFamily } from '../../../../core/primitives/decision/attention/attention.ts'
@@ -11,15 +13,35 @@ import {
   readOpenDecisions,
 } from '../../../../core/primitives/decision/attention/open-decisions.ts'
 import type { Decision } from '../../../../core/primitives/decision/types.ts'
-import type { WorkEntry, WorkName, WorkPage, WorkQuery, WorkSource, WorkStatus } from '../types.ts'
+import { applyEach, applyInBatches } from '../batches.ts'
+import { changed, gone, type Verdict } from '../results.ts'
+import type {
+  Selected,
+  WorkAction,
+  WorkDetail,
+  WorkEntry,
+  WorkName,
+  WorkPage,
+  WorkQuery,
+  WorkSource,
+  WorkStatus,
+  WorkTarget,
+} from '../types.ts'
 import { comparePointers, type Pointer, parseCursor } from './entries.ts'
 
-export const abandonedStatus: WorkStatus = { status: 'abandoned', tone: 'bad', actions: [] }
-export const attentionStatuses: readonly WorkStatus[] = [
+const abandonedStatus: WorkStatus = { status: 'abandoned', tone: 'bad', actions: [] }
+const attentionStatuses: readonly WorkStatus[] = [
   abandonedStatus,
   { status: 'failing', tone: 'bad', actions: [] },
   { status: 'old', tone: 'warn', actions: [] },
 ]
+
+export interface DecisionSource extends Omit<WorkSource, 'act'> {
+  /** For messages, such as "a webhook". */
+  readonly subject: string
+  readonly actions: readonly WorkAction[]
+  apply(name: string, selected: Selected, action: WorkAction, target: WorkTarget): Promise<Verdict>
+}
 
 export interface AttentionOptions {
   readonly node: HoldfastNode
@@ -33,11 +55,13 @@ type Flagged = Pointer & { readonly entry: WorkEntry }
 /** The requests of one page view share a reading. */
 const freshMs = 1_000
 
-export function withAttention(source: WorkSource, options: AttentionOptions): WorkSource {
+export function withAttention(source: DecisionSource, options: AttentionOptions): WorkSource {
   const { node, records, families, toEntry } = options
   const { clock } = node.runtime
   const added = families.every(({ isPatient }) => isPatient) ? [abandonedStatus] : attentionStatuses
   const isAdded = (status: string | undefined) => added.some((item) => item.status === status)
+  /** The stored status of the decisions that can need attention. */
+  const busy = source.statuses.find(({ tone }) => tone === 'busy')
   let last: { readonly atMs: number; readonly reading: Promise<OpenDecisions> } | undefined
 
   function read(): Promise<OpenDecisions> {
@@ -77,31 +101,95 @@ export function withAttention(source: WorkSource, options: AttentionOptions): Wo
     for (const { status } of added) {
       const flagged = select(reading, named.name, status)
       counts[status] = flagged.length
+      const total = busy && counts[busy.status]
+      if (busy && total) counts[busy.status] = Math.max(0, total - flagged.length)
       examples.push(...flagged.slice(-1).map(({ entry }) => entry))
     }
     // The status index lacks what was parked just before a crash.
     const parked = reading.open.filter((item) => item.name === named.name && item.progress.isParked)
     if (counts.parked !== undefined) counts.parked = Math.max(counts.parked, parked.length)
+    const [oldest] = parked
+      .map(({ stored }) => toEntry(stored))
+      .sort((a, b) => Number(a.atMs) - Number(b.atMs))
+    if (oldest?.status === 'parked') examples.unshift(oldest)
     return { ...named, counts, examples, isPartial: named.isPartial || reading.isPartial }
   }
 
   async function list(name: string, query: WorkQuery): Promise<WorkPage> {
     const { status, limit, fromMs = 0 } = query
+    if (status === busy?.status) {
+      const [page, reading] = await Promise.all([source.list(name, query), read()])
+      const flagged = new Set(select(reading, name).map(({ entry }) => entry.id))
+      return { ...page, entries: page.entries.filter(({ id }) => !flagged.has(id)) }
+    }
     if (!isAdded(status)) return source.list(name, query)
     const cursor = parseCursor(query)
-    const rest = select(await read(), name, status).filter(
+    const reading = await read()
+    const rest = select(reading, name, status).filter(
       (item) => item.atMs >= fromMs && comparePointers(cursor, item) < 0,
     )
     const end = rest.length > limit ? rest[limit - 1] : undefined
     const entries = rest.slice(0, limit).map(({ entry }) => entry)
-    return { entries, next: end && `${end.atMs}:${end.key}` }
+    return {
+      entries,
+      next: end && `${end.atMs}:${end.key}`,
+      ...(reading.isPartial && { isPartial: true }),
+    }
+  }
+
+  const flaggedEntry = (reading: OpenDecisions, name: string, id: string) =>
+    select(reading, name).find(({ entry }) => entry.id === id)?.entry
+
+  /** The source does not list a half message that is not parked. */
+  async function find(id: string): Promise<readonly WorkEntry[]> {
+    const entries = await source.find(id)
+    if (busy === undefined) {
+      const flagged = (await read()).open
+        .filter(({ attention }) => isAdded(attention))
+        .map(toFlagged)
+      return [...entries, ...flagged.map(({ entry }) => entry).filter((entry) => entry.id === id)]
+    }
+    if (!entries.some(({ status }) => status === busy.status)) return entries
+    const reading = await read()
+    return entries.map(
+      (entry) =>
+        (entry.status === busy.status && flaggedEntry(reading, entry.name, entry.id)) || entry,
+    )
+  }
+
+  async function show(
+    name: string,
+    id: string,
+    revision?: string,
+  ): Promise<WorkDetail | undefined> {
+    const detail = await source.show(name, id, revision)
+    if (detail?.status !== busy?.status) return detail
+    const entry = flaggedEntry(await read(), name, id)
+    if (entry === undefined) return detail
+    const notes = [
+      ...(entry.status === 'abandoned' ? [abandonedNote] : []),
+      ...(detail?.notes ?? []),
+    ]
+    if (detail === undefined && entry.error) notes.push(`Last error: ${entry.error}`)
+    return { actions: [], facts: [], values: [], ...detail, ...entry, flags: detail?.flags, notes }
+  }
+
+  /** The source does not know the added statuses, so a status that was shown is replaced with the revision that has it. */
+  async function apply(name: string, selected: Selected, action: WorkAction, target: WorkTarget) {
+    const { id, revision } = selected
+    if (!isAdded(revision) && (busy === undefined || revision !== busy.status))
+      return source.apply(name, selected, action, target)
+    const detail = await show(name, id)
+    if (detail === undefined) return gone
+    if (detail.status !== revision) return changed(detail.status)
+    return source.apply(name, detail, action, target)
   }
 
   return {
     ...source,
     statuses: [
       ...source.statuses.filter(({ tone }) => tone === 'bad'),
-      ...added,
+      ...added.map((item) => ({ ...item, actions: busy?.actions ?? [] })),
       ...source.statuses.filter(({ tone }) => tone !== 'bad'),
     ],
     list,
@@ -109,29 +197,17 @@ export function withAttention(source: WorkSource, options: AttentionOptions): Wo
       const [names, reading] = await Promise.all([source.names(), read()])
       return names.map((named) => describe(named, reading))
     },
-    async show(name, id) {
-      const detail = await source.show(name, id)
-      const tone = source.statuses.find(({ status }) => status === detail?.status)?.tone
-      if (detail !== undefined && tone !== 'busy') return detail
-      const entry = select(await read(), name).find((item) => item.entry.id === id)?.entry
-      if (entry === undefined) return detail
-      const notes = [
-        ...(entry.status === 'abandoned' ? [abandonedNote] : []),
-        ...(detail?.notes ?? []),
-      ]
-      if (detail === undefined && entry.error) notes.push(`Last error: ${entry.error}`)
-      return {
-        actions: [],
-        facts: [],
-        values: [],
-        ...(detail ?? entry),
-        status: entry.status,
-        notes,
-      }
-    },
-    act(name, action, target) {
+    find,
+    show,
+    async act(name, action, target) {
+      requireOneOf(`action on ${source.subject}`, action, source.actions)
       last = undefined
-      return source.act(name, action, target)
+      return applyInBatches(target, {
+        list: (query) => list(name, query),
+        apply: (batch) => applyEach(batch, (selected) => apply(name, selected, action, target)),
+      }).finally(() => {
+        last = undefined
+      })
     },
   }
 }

@@ -34,7 +34,11 @@ export interface DecisionLists {
   list(
     name: string,
     query: WorkQuery,
-  ): Promise<{ readonly found: readonly StoredDecision[]; readonly next?: string }>
+  ): Promise<{
+    readonly found: readonly StoredDecision[]
+    readonly next?: string
+    readonly isPartial?: true
+  }>
   /** The decisions of every name that have this id. */
   find(id: string): Promise<readonly StoredDecision[]>
 }
@@ -144,8 +148,11 @@ export function createDecisionLists(
     },
     async list(name, query) {
       if (name.includes('/') || name.length > 100) return { found: [] }
-      await advance()
-      return list(name, query)
+      await Promise.all(
+        scans.map((scan) => (query.isExhaustive ? scan.complete() : scan.advance())),
+      )
+      const isPartial = scans.some((scan) => scan.progress() !== undefined)
+      return { ...(await list(name, query)), ...(isPartial && { isPartial }) }
     },
     async find(id) {
       if (id.length > 200) return []

@@ -20,6 +20,8 @@ import { comparePointers, type DecisionFamily, type Pointer, parseKey } from './
 export interface Scan {
   /** Reads a small store completely. For a large one, it starts a background scan if one is due. */
   advance(): Promise<void>
+  /** Like `advance`, but waits until the store has been scanned once. */
+  complete(): Promise<void>
   /** Returns the pointers, newest first. */
   pointers(name: string, status: string): readonly Pointer[]
   /** Returns a count only if the last scan fitted in one page. */
@@ -78,7 +80,9 @@ export function createScan({ runtime, records, family, outage }: ScanOptions): S
   let nextScanAtMs = 0
   let requestedAtMs = 0
   let starting: Promise<void> | undefined
-  let isRunning = false
+  /** A caller waits for the first scan, so that one takes no pauses. */
+  let isAwaited = false
+  let running: Promise<void> | undefined
 
   /** @returns whether more follows. */
   async function readPage(): Promise<boolean> {
@@ -102,30 +106,41 @@ export function createScan({ runtime, records, family, outage }: ScanOptions): S
       outage.recovered()
       const tookMs = clock.monotonicMs() - beganMs
       spentMs += 2 * tookMs
-      if (hasMore) await sleep(timers, tookMs, { background: true })
+      if (hasMore && !isAwaited) await sleep(timers, tookMs, { background: true })
     }
   }
 
   async function begin(): Promise<void> {
     if (after === prefix && !(await readPage())) return
-    isRunning = true
-    void run()
+    running = run()
+    void running
       .catch((error: unknown) => {
         if (!isHoldfastError(error) || error.code !== 'closed') outage.failed(error)
       })
       .finally(() => {
-        isRunning = false
+        running = undefined
       })
   }
 
+  async function advance(): Promise<void> {
+    requestedAtMs = clock.monotonicMs()
+    if (running !== undefined || requestedAtMs < nextScanAtMs) return
+    starting ??= begin().finally(() => {
+      starting = undefined
+    })
+    await starting
+  }
+
   return {
-    async advance() {
-      requestedAtMs = clock.monotonicMs()
-      if (isRunning || requestedAtMs < nextScanAtMs) return
-      starting ??= begin().finally(() => {
-        starting = undefined
-      })
-      await starting
+    advance,
+    async complete() {
+      isAwaited = true
+      do {
+        await advance()
+        // The scan's own pauses would not keep a command's process alive.
+        if (last === undefined) await Promise.race([running, sleep(timers, 100)])
+      } while (last === undefined)
+      isAwaited = false
     },
     pointers: (name, status) =>
       [last, building]

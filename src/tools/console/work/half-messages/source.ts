@@ -1,8 +1,7 @@
 /**
- * Parked transactional messages. Each `send` stores its own half message, so an action applies to all that have the id.
+ * Parked transactional messages. Each `send` stores its own half message, so several can share an id.
  */
 
-import { requireOneOf } from '../../../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore } from '../../../../core/ports/record-store.ts'
 import { decisionSpace } from '../../../../core/primitives/decision/conditional-write.ts'
@@ -16,14 +15,32 @@ import {
   keyRoots,
   watchedHalfMessages,
 } from '../../../../features/messaging/transactional-message/check-back.ts'
-import { applyEach, applyInBatches } from '../batches.ts'
-import { withAttention } from '../decisions/attention.ts'
+import { type DecisionSource, withAttention } from '../decisions/attention.ts'
 import { parseKey } from '../decisions/entries.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { tryParseDecision } from '../decisions/scan.ts'
 import { emptySource } from '../empty-source.ts'
+import {
+  applied,
+  changed,
+  gone,
+  isVerdict,
+  notAllowed,
+  pickShown,
+  requested,
+  skipped,
+  type Verdict,
+} from '../results.ts'
+import { digestText } from '../search/search.ts'
 import { findStore } from '../stores.ts'
-import type { WorkAction, WorkDetail, WorkEntry, WorkSource, WorkStatus } from '../types.ts'
+import type {
+  Selected,
+  WorkAction,
+  WorkDetail,
+  WorkEntry,
+  WorkSource,
+  WorkStatus,
+} from '../types.ts'
 
 type StoredMessage = Decision<HalfState, unknown>
 
@@ -39,7 +56,11 @@ function listingOf({ state, outcome }: Listable<HalfState | null, unknown>): Lis
 
 function toEntry(stored: StoredMessage): WorkEntry {
   const { id, reason: error } = stored.state
-  return { kind: 'half-message', name: parseKey(stored.key).name, id, ...listingOf(stored), error }
+  const { status, atMs } = listingOf(stored)
+  const revision = `${status}@${digestText(stored.key)}`
+  const flags = stored.requests.length > 0 ? ['retry-requested'] : []
+  const { name } = parseKey(stored.key)
+  return { kind: 'half-message', name, id, status, revision, flags, atMs, error }
 }
 
 function allowedActions(stored: StoredMessage): readonly WorkAction[] {
@@ -67,7 +88,7 @@ export async function openHalfMessageSource(node: HoldfastNode): Promise<WorkSou
   })
 }
 
-function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
+function createSource(node: HoldfastNode, records: RecordStore): DecisionSource {
   const store = decisions(node.runtime, records)
   const families = keyRoots.map((prefix) => ({ prefix, listingOf }))
   const lists = createDecisionLists(node, records, families)
@@ -81,39 +102,47 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
     return all.filter(({ state, outcome }) => state?.id === id && isParked(state, outcome))
   }
 
-  async function apply(key: string, action: WorkAction): Promise<boolean> {
+  async function apply(name: string, selected: Selected, action: WorkAction): Promise<Verdict> {
+    const parked = await findParked(name, selected.id)
+    const picked = pickShown(
+      selected,
+      parked.map((stored) => ({ ...toEntry(stored), stored })),
+    )
+    if (isVerdict(picked)) return picked
+    const { key, epoch } = picked.stored
     const record = await records.get(decisionSpace, key)
     const message = record && tryParseDecision(record)
-    if (!record || !message || !allowedActions(message).includes(action)) return false
-    if (action === 'retry')
-      return (await store.request(key, { id: redriveRequest, body: null })) === 'stored'
-    const deletion = { space: decisionSpace, key, expected: record.version, expiresInMs: 0 }
-    return (await records.put(deletion)) !== undefined
+    if (record === undefined || message === undefined) return gone
+    if (message.epoch !== epoch) return changed()
+    if (message.owner !== undefined || message.requests.length > 0)
+      return skipped('a retry was requested before')
+    if (!allowedActions(message).includes(action)) return notAllowed(picked.status)
+    if (action === 'discard') {
+      const deletion = { space: decisionSpace, key, expected: record.version, expiresInMs: 0 }
+      return (await records.put(deletion)) === undefined ? changed() : applied
+    }
+    if ((await store.request(key, { id: redriveRequest, body: null }, epoch)) !== 'stored')
+      return changed()
+    return requested('a process that defines it has yet to carry it out')
   }
 
-  const source: WorkSource = {
+  return {
     statuses,
+    subject: 'a transactional message',
+    actions: ['retry', 'discard'],
+    apply,
     names: () => lists.names(statuses),
     async list(name, query) {
-      const { found, next } = await lists.list(name, query)
-      return { entries: found.map(toEntry), next }
+      const { found, ...page } = await lists.list(name, query)
+      return { ...page, entries: found.map(toEntry) }
     },
     async find(id) {
       const lookups = (await lists.names([])).map(({ name }) => findParked(name, id))
       return (await Promise.all(lookups)).flat().map(toEntry)
     },
-    show: async (name, id) => (await findParked(name, id)).map(toDetail)[0],
-    async act(name, action, target) {
-      requireOneOf('action on a transactional message', action, ['retry', 'discard'])
-      async function applyToId(id: string): Promise<boolean> {
-        const results = (await findParked(name, id)).map(({ key }) => apply(key, action))
-        return (await Promise.all(results)).includes(true)
-      }
-      return applyInBatches(target, {
-        list: (query) => source.list(name, query),
-        apply: (ids) => applyEach([...new Set(ids)], applyToId),
-      })
+    async show(name, id, revision) {
+      const details = (await findParked(name, id)).map(toDetail)
+      return details.find((detail) => detail.revision === revision) ?? details[0]
     },
   }
-  return source
 }

@@ -2,15 +2,11 @@
  * The actions on jobs and workflow runs. They are the features' own commands, on a client that has no worker.
  */
 
+import { errorMessage } from '../../../../core/errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { requireInteger, requireOneOf, requireText } from '../../../../core/options/arguments.ts'
 import type { JobKind } from '../../../../core/ports/jobs/job-store.ts'
-import {
-  hasEnded,
-  neverMs,
-  type StoredJob,
-  type StoredStatus,
-} from '../../../../core/ports/jobs/stored-job.ts'
+import { hasEnded, neverMs, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { currentKeyId, keyIdOf } from '../../../../core/primitives/encryption/keyring.ts'
 import { openOnce } from '../../../../core/runtime/lifecycle/open-once.ts'
@@ -20,17 +16,13 @@ import { parseMeta } from '../../../../features/jobs/core/values.ts'
 import { isAttachedChild, retryJob, skipIfKeyHeld } from '../../../../features/jobs/job/commands.ts'
 import { cancelStoredJob } from '../../../../features/jobs/workflow/children/cancel-job.ts'
 import {
-  cancelCommand,
   cancelRun,
   forceRun,
   rollBackRun,
   skipStep,
 } from '../../../../features/jobs/workflow/client/commands.ts'
-import {
-  encodeMessage,
-  statusesAcceptingMessages,
-  trySendSignal,
-} from '../../../../features/jobs/workflow/client/messages.ts'
+import { encodeMessage, trySendSignal } from '../../../../features/jobs/workflow/client/messages.ts'
+import { readHistory } from '../../../../features/jobs/workflow/client/view.ts'
 import {
   resumeRun,
   retryRun,
@@ -43,8 +35,10 @@ import {
   inferDefinition,
   requireSameEncryption,
 } from '../forms/definition.ts'
-import { anyStatus } from '../search/report.ts'
-import type { WorkAction, WorkFilter, WorkStatus, WorkTarget } from '../types.ts'
+import { changed, notAllowed, skipped, type Verdict } from '../results.ts'
+import type { WorkAction, WorkActResult, WorkStatus, WorkTarget } from '../types.ts'
+import { ActionProgress } from './action-progress.ts'
+import { pinStatus } from './pin-status.ts'
 import { runAgain } from './run-again.ts'
 
 export const workStatuses: Readonly<Record<JobKind, readonly WorkStatus[]>> = {
@@ -74,64 +68,87 @@ export function allowedActions(kind: JobKind, job: StoredJob): readonly WorkActi
   return [...actions.slice(0, -1), 'run-again', 'discard']
 }
 
-/** @returns whether it changed the job. */
+/** @returns whether it changed the job, or a verdict with the reason why not. */
 type Command = (
   client: JobClient,
   job: StoredJob,
   target: WorkTarget,
   getDefinition: () => Promise<InferredDefinition>,
-) => Promise<boolean>
+) => Promise<boolean | Verdict>
 
 const sharedCommands: Partial<Record<WorkAction, Command>> = {
   async discard(client, job) {
     if (job.state === 'reporting') await client.internals.notifyParent(job)
-    return client.discard(job.id)
+    // A retry lengthens the journal, so this also keeps a job that has failed again since it was read.
+    const { outcome } = await client.write({
+      id: job.id,
+      seen: job.entries,
+      move: { to: 'delete' },
+    })
+    return outcome === 'behind' ? changed() : outcome === 'applied'
   },
-  'run-again': runAgain,
+  async 'run-again'(client, job, target, getDefinition) {
+    if (!hasEnded(job.status)) return false
+    if (parseMeta(job.meta).erased) return skipped('its input was erased')
+    const isNew = await runAgain(client, job, target, getDefinition)
+    return isNew || skipped('it was run again before; run its copy again')
+  },
   'run-now': async (client, { id }) =>
     (await client.write({ id, from: ['delayed'], move: { to: 'promote' } })).outcome === 'applied',
 }
 
-/** A worker can take a job between the last read and the write. */
-const selectStatuses = (filter: WorkFilter | undefined, statuses: readonly StoredStatus[]) =>
-  statuses.filter((status) => [undefined, anyStatus, status].includes(filter?.status))
-
 const toRepairCommand =
   (repair: typeof retryRun): Command =>
   (client, { id }, { filter }) =>
-    repair(client, id, filter === undefined).catch(
-      filter && ((error) => skipIfRefused(client, id, error)),
-    )
+    repair(client, id, filter === undefined).catch((error: unknown) => {
+      if (filter === undefined) throw error
+      skipIfRefused(client, id, error)
+      return skipped(
+        errorMessage(error).replace(/^(run )?".*?" (of \w+ ".*?" )?cannot/s, 'it cannot'),
+      )
+    })
+
+async function retryOne(client: JobClient, job: StoredJob, { filter }: WorkTarget) {
+  if (filter === undefined) return retryJob(client, job.id)
+  if (isAttachedChild(job))
+    return skipped('its run may have handled the failure; retry it by its id')
+  return retryJob(client, job.id).catch((error: unknown) => {
+    skipIfKeyHeld(client, job.id, error)
+    return skipped('another job holds its unique key')
+  })
+}
+
+async function cancelOneRun(client: JobClient, job: StoredJob): Promise<boolean | Verdict> {
+  if (hasEnded(job.status)) return false
+  if (await cancelRun(client, job.id, false)) return true
+  const { stop, isPastPivot } = await readHistory(client, job.id)
+  if (stop?.error !== undefined) return skipped('it has failed, and is being compensated')
+  if (stop !== undefined) return skipped('its cancel was requested before')
+  return isPastPivot && skipped('it is past its pivot')
+}
 
 const commands: Readonly<Record<JobKind, typeof sharedCommands>> = {
   job: {
     ...sharedCommands,
-    retry: async (client, job, { filter }) =>
-      (filter === undefined || !isAttachedChild(job)) &&
-      retryJob(client, job.id).catch(filter && ((error) => skipIfKeyHeld(client, job.id, error))),
+    retry: retryOne,
     async reschedule(client, { id }, { dueAtMs: atMs, priority }) {
       const move = { to: 'reschedule', atMs, priority } as const
       return (await client.write({ id, from: ['delayed', 'waiting'], move })).outcome === 'applied'
     },
     cancel: (client, job, { filter }) =>
-      cancelStoredJob(
-        client,
-        job,
-        selectStatuses(filter, ['delayed', 'waiting', 'running']),
-        filter === undefined,
-      ),
+      cancelStoredJob(client, job, ['delayed', 'waiting', 'running'], filter === undefined),
   },
   workflow: {
     ...sharedCommands,
     retry: toRepairCommand(retryRun),
     resume: toRepairCommand(resumeRun),
-    cancel: async (client, job, { filter }) =>
-      !hasEnded(job.status) &&
-      (filter === undefined
-        ? cancelRun(client, job.id)
-        : cancelCommand(client).apply(job, selectStatuses(filter, statusesAcceptingMessages))),
-    skip: (client, { id }, { step }) => skipStep(client, id, step),
-    'roll-back': (client, { id }, { reason = '' }) => rollBackRun(client, id, reason),
+    cancel: cancelOneRun,
+    skip: async (client, { id, status }, { step }) =>
+      (await skipStep(client, id, step)) ||
+      (status === 'parked' && skipped('it is not parked at that step')),
+    'roll-back': async (client, { id, status }, { reason = '' }) =>
+      (await rollBackRun(client, id, reason)) ||
+      (status === 'parked' && skipped('it is not parked at its pivot')),
     force: (client, { id }, { reason = '' }) => forceRun(client, id, reason),
     async signal(client, { id }, { signal }) {
       const { name = '', payload } = signal ?? {}
@@ -168,15 +185,16 @@ interface ActionRequest {
   readonly target: WorkTarget
 }
 
-/** @returns how many it changed. */
+/** @param jobs as they were just read, and compared with what the operator was shown. */
 export async function applyAction(
   request: ActionRequest,
   jobs: readonly StoredJob[],
-): Promise<number> {
+): Promise<WorkActResult> {
   const { node, kind, name, action, target } = request
   const command = commands[kind][action] as Command
   const clients = new Map<string, JobClient>()
   const getDefinition = openOnce(() => inferDefinition(node, kind, name))
+  const progress = new ActionProgress(node, name, action)
   const keyId = currentKeyId(node.encryption)
 
   /** Otherwise the action would write a value that the job's workers cannot read. */
@@ -206,7 +224,15 @@ export async function applyAction(
       const client = getClient(job)
       if (action !== 'run-now' && (action !== 'discard' || job.state === 'reporting'))
         await requireSecret(client, job)
-      return command(client, job, target, getDefinition)
+      const isPinned = (target.filter ?? target.revisions) !== undefined
+      const result = await command(
+        isPinned ? pinStatus(client, job) : client,
+        job,
+        target,
+        getDefinition,
+      )
+      if (result === true) return progress.judge(client, job)
+      return result || notAllowed(job.status)
     })
   } finally {
     for (const client of clients.values()) await client.close(new Error('the action has ended'))

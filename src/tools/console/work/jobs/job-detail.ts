@@ -13,6 +13,7 @@ import { allowedActions } from './actions.ts'
 import {
   decodeFinalError,
   decodeValues,
+  pausedNote,
   type ReadContext,
   toEntry,
   toFacts,
@@ -37,6 +38,7 @@ export async function readJobDetail(context: ReadContext, job: StoredJob): Promi
     const { notes, ...decoded } = decodeJournal(context, job, journal.slice(0, job.entries))
     if (version !== undefined)
       notes.unshift(`No live worker has version ${version}. Deploy one, so that the job can start.`)
+    if (base.flags?.includes('paused')) notes.unshift(pausedNote(name))
     return { ...base, ...decoded, notes }
   } catch (error) {
     return { ...base, values: decodeValues(context, job), notes: [unreadableText(error)] }
@@ -61,8 +63,25 @@ function decodeJournal(context: ReadContext, job: StoredJob, journal: readonly J
   const limitNote = `Only the last ${attemptsMax} of ${attempts.length} failed attempts are shown.`
   return {
     values: decodeValues(context, job, error),
-    attemptList: list,
+    attemptList: withRetries(list, entries),
     logs: logs.map(({ line, ...at }) => ({ ...at, text: line })),
     notes: attempts.length > attemptsMax ? [limitNote] : [],
   }
+}
+
+/** Attempts count from 1 again after a retry, so each retry is marked. */
+function withRetries(
+  attempts: readonly WorkAttempt[],
+  entries: readonly JobEntry[],
+): WorkAttempt[] {
+  const list = [...attempts]
+  for (const entry of entries) {
+    if (entry.type !== 'retried' || entry.atMs === undefined) continue
+    const { atMs } = entry
+    const before = list.findLastIndex(
+      ({ startedAtMs, endedAtMs }) => (startedAtMs ?? endedAtMs ?? atMs) < atMs,
+    )
+    list.splice(before + 1, 0, { status: 'retried', endedAtMs: atMs })
+  }
+  return list
 }

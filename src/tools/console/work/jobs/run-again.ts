@@ -3,7 +3,7 @@
  * request idempotent.
  */
 
-import { hasEnded, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
+import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { JobClient } from '../../../../features/jobs/core/internal-types.ts'
 import { prepareJob } from '../../../../features/jobs/core/producer.ts'
@@ -25,8 +25,7 @@ export async function runAgain(
   target: WorkTarget,
   getDefinition: () => Promise<InferredDefinition>,
 ): Promise<boolean> {
-  const { id, status, group, priority, tags, meta } = job
-  if (!hasEnded(status) || parseMeta(meta).erased) return false
+  const { id, group, priority, tags, meta } = job
   let input = client.values.decodeInput(job)
   // Plain JSON may have `$` fields of its own.
   const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(toPlainJson(input))

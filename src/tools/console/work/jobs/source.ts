@@ -4,11 +4,7 @@
 
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import type { JobKind, JobName, JobStore } from '../../../../core/ports/jobs/job-store.ts'
-import {
-  neverMs,
-  type StoredJob,
-  type StoredStatus,
-} from '../../../../core/ports/jobs/stored-job.ts'
+import type { StoredJob, StoredStatus } from '../../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { isInvalidId } from '../../../../features/jobs/core/options.ts'
 import { getAfterDelivery } from '../../../../features/jobs/core/outbox/delivery.ts'
@@ -16,18 +12,18 @@ import { createJobValues } from '../../../../features/jobs/core/values.ts'
 import { applyInBatches } from '../batches.ts'
 import { createHealthReader, type ReadHealth } from '../health/health.ts'
 import { withLease } from '../health/leases.ts'
+import { addResults, changed, gone, isAsShown, noResult, toResult } from '../results.ts'
 import { createActivityReader } from '../runs/activities.ts'
 import { scanJobs } from '../search/job-scan.ts'
-import { anyStatus } from '../search/report.ts'
 import { startDeadline } from '../search/search.ts'
 import { findTaggedWork } from '../search/tagged-work.ts'
 import { findStore, readEach } from '../stores.ts'
-import type { WorkFilter, WorkName, WorkSource } from '../types.ts'
+import type { WorkName, WorkSource } from '../types.ts'
 import { applyAction, requireAction, workStatuses } from './actions.ts'
 import { readJobDetail } from './job-detail.ts'
 import { rerunId } from './run-again.ts'
 import { selectAndAwaitRelay } from './selection.ts'
-import { type ReadContext, readEntry } from './stored-entry.ts'
+import { overdueMs, type ReadContext, readEntry, revisionOf } from './stored-entry.ts'
 import { readStoredHistory } from './stored-history.ts'
 import { readWorkflowDetail } from './workflow-detail.ts'
 
@@ -57,14 +53,18 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
     const { statuses: byStatus, oldestMs } = counts
     const health = await getHealth(context, counts)
     const count = (status: string): number => byStatus[status as StoredStatus] ?? 0
+    const pastDue = Math.max(0, health.ready - count('waiting') - health.expired)
+    const overdue = oldestMs > overdueMs ? pastDue : 0
     return {
       name,
+      ...(overdue > 0 && { overdue }),
       counts: Object.fromEntries(statuses.map(({ status }) => [status, count(status)])),
       isPaused,
       pausedUntilMs,
       actions: pausedUntilMs === undefined ? [isPaused ? 'resume' : 'pause'] : ['resume', 'pause'],
       facts: [
         oldestMs >= 1_000 && { label: 'Longest wait for a worker', durationMs: oldestMs },
+        overdue > 0 && { label: 'Overdue', text: String(overdue) },
         health.expired > 0 && { label: 'Expired leases', text: String(health.expired) },
         health.limits !== undefined && { label: 'Limits', text: health.limits.text },
       ].filter((fact) => fact !== false),
@@ -93,7 +93,10 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       const contexts = await listContexts()
       async function search(get: (context: ReadContext) => Promise<readonly StoredJob[]>) {
         const entries = await readEach(contexts, async (context) =>
-          readEach(await get(context), (job) => readEntry(context, job)),
+          withActivities(
+            context,
+            await readEach(await get(context), (job) => readEntry(context, job)),
+          ),
         )
         return entries.flat()
       }
@@ -140,12 +143,25 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
             selection?.has,
           ),
         canStopAt: selection?.canStopAt,
-        async apply(ids) {
-          const jobs = await (target.filter
+        async apply(batch) {
+          const ids = [...new Set(batch.map(({ id }) => id))]
+          const read = target.filter
             ? stored(context.store, name, ids)
-            : delivered(node, context, ids))
-          const unchanged = jobs.filter((job) => isStillWithin(target.filter, job))
-          return applyAction({ node, kind, name, action, target }, unchanged)
+            : delivered(node, context, ids)
+          const jobs = new Map((await read).map((job) => [job.id, job]))
+          const unchanged: StoredJob[] = []
+          let result = noResult
+          for (const selected of batch) {
+            const job = jobs.get(selected.id)
+            if (job && isAsShown(selected, { status: job.status, revision: revisionOf(job) }))
+              unchanged.push(job)
+            else
+              result = addResults(result, toResult(selected.id, job ? changed(job.status) : gone))
+          }
+          return addResults(
+            result,
+            await applyAction({ node, kind, name, action, target }, unchanged),
+          )
         },
       })
     },
@@ -169,12 +185,4 @@ async function delivered(
   const missing = ids.filter((id) => !jobs.some((job) => job.id === id))
   const late = await Promise.all(missing.map((id) => getAfterDelivery(context, id, get)))
   return [...jobs, ...late.filter((job) => job !== undefined)]
-}
-
-/** A job can have started, or have been retried and have ended again, since it was listed. */
-function isStillWithin(filter: WorkFilter | undefined, job: StoredJob): boolean {
-  if (filter === undefined) return true
-  return (
-    [job.status, anyStatus].includes(filter.status) && job.changedAtMs <= (filter.toMs ?? neverMs)
-  )
 }

@@ -11,7 +11,7 @@ import type { JobEntry } from '../../../../features/jobs/job/journal.ts'
 import type { Entry } from '../../../../features/jobs/workflow/replay/entries.ts'
 import { expiryOf } from '../health/leases.ts'
 import type { LabelledValue, WorkEntry, WorkFact } from '../types.ts'
-import { toWorkValue } from '../values.ts'
+import { labelValue } from '../values.ts'
 
 /** The context for reading the jobs of one name. */
 export interface ReadContext {
@@ -21,6 +21,7 @@ export interface ReadContext {
   readonly values: JobValues
   /** When the request began. */
   readonly nowMs: number
+  readonly isPaused?: boolean
 }
 
 /** The last error is among the last entries of a journal, unless very many signals came after it. */
@@ -29,13 +30,31 @@ const tailLength = 5
 export const unreadableText = (error: unknown): string =>
   `This cannot be read: ${errorMessage(error)}`
 
-export function toEntry({ kind, name, values, nowMs }: ReadContext, job: StoredJob): WorkEntry {
+export const pausedNote = (name: string): string =>
+  `${name} is paused, so no worker takes this until it is resumed.`
+
+/** An idle worker takes a due job well within this time. */
+export const overdueMs = 5_000
+
+export const revisionOf = ({ status, changedAtMs }: StoredJob): string => `${status}@${changedAtMs}`
+
+function flagsOf({ isPaused, nowMs }: ReadContext, { state, dueAtMs }: StoredJob): string[] {
+  const flags: string[] = []
+  if (isPaused && (state === 'waiting' || state === 'delayed')) flags.push('paused')
+  if (state === 'delayed' && dueAtMs < nowMs - overdueMs) flags.push('overdue')
+  return flags
+}
+
+export function toEntry(context: ReadContext, job: StoredJob): WorkEntry {
+  const { kind, name, values, nowMs } = context
   const { id, status, state, group, attempt, changedAtMs, dueAtMs } = job
   const entry = {
     kind,
     name,
     id,
     status,
+    revision: revisionOf(job),
+    flags: flagsOf(context, job),
     atMs: changedAtMs,
     dueAtMs: state === 'delayed' && dueAtMs < neverMs ? dueAtMs : undefined,
     attempts: kind === 'job' ? decodeAttempt(attempt) : undefined,
@@ -45,6 +64,7 @@ export function toEntry({ kind, name, values, nowMs }: ReadContext, job: StoredJ
   }
   try {
     const error = decodeFinalError(values, job)
+    if (error?.code === 'forced') entry.flags.push('forced')
     return { ...entry, error: error && formatErrorText(error), ...expiryOf(job, nowMs) }
   } catch (error) {
     return { ...entry, error: unreadableText(error) }
@@ -125,7 +145,5 @@ export function decodeValues(
     progress !== undefined && ['Progress', () => values.decodeProgress(id, progress)],
     (details ?? fields) !== undefined && ['Error details', () => ({ ...fields, ...details })],
   ]
-  return reads
-    .filter((read) => read !== false)
-    .map(([label, read]) => ({ label, value: toWorkValue(read) }))
+  return reads.filter((read) => read !== false).flatMap(([label, read]) => labelValue(label, read))
 }

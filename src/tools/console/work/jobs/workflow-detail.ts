@@ -17,6 +17,8 @@ import {
   deriveActivity,
   findLastEnded,
   findMissingVersion,
+  findObstacle,
+  isCancelPending,
   listOpenCalls,
   readSnapshot,
 } from '../runs/open-calls.ts'
@@ -29,6 +31,7 @@ import { allowedActions } from './actions.ts'
 import {
   decodeFinalError,
   decodeValues,
+  pausedNote,
   type ReadContext,
   toEntry,
   toFacts,
@@ -73,6 +76,8 @@ export async function readWorkflowDetail(
         (status === 'failed' || status === 'parked') &&
         attemptList?.at(-1)?.stack === failure?.stack,
     )
+    const isCancelled = isCancelPending(history, job)
+    const obstacle = findObstacle(snapshot, name, job)
     const count = records.size + messages.size
     return {
       ...base,
@@ -81,6 +86,7 @@ export async function readWorkflowDetail(
           ? { ...fact, text: `${history.version}` }
           : fact,
       ),
+      flags: [...(base.flags ?? []), ...(isCancelled ? ['cancel-requested'] : [])],
       activity,
       difference,
       summary: activity?.label && `current ${activity.type}: ${activity.label}`,
@@ -95,6 +101,8 @@ export async function readWorkflowDetail(
         .filter(({ kind }) => kind === 'signal')
         .map(({ key }) => parseCallKey(key).name),
       notes: [
+        isCancelled && cancelNote(obstacle, difference !== undefined),
+        base.flags?.includes('paused') === true && pausedNote(name),
         parked !== undefined && difference === undefined && `Parked: ${parked.reason}`,
         version !== undefined &&
           `No live worker has version ${version}. Deploy that version again, so that the run can go on, or force its end.`,
@@ -109,6 +117,13 @@ export async function readWorkflowDetail(
     const [actions, notes] = [allowedActions('workflow', job), [unreadableText(error)]]
     return { ...base, actions, values: decodeValues(context, job), notes }
   }
+}
+
+function cancelNote(obstacle: string | undefined, hasOtherCode: boolean): string {
+  const start = 'A cancel is requested. The run ends once a worker has compensated its steps'
+  if (hasOtherCode)
+    return `${start}, which needs code that fits it. To end it without them, force its end.`
+  return obstacle === undefined ? `${start}.` : `${start}, but ${obstacle}.`
 }
 
 function childNote({ type, label, status }: WorkStep): string[] {

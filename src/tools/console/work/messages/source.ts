@@ -5,17 +5,41 @@ import { CapabilityMissingError } from '../../../../core/errors/errors.ts'
 import { requireOneOf } from '../../../../core/options/arguments.ts'
 import type { QueueAdmin } from '../../../../core/ports/data/queue-admin.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
-import type { QueueStore } from '../../../../core/ports/queue-store.ts'
+import type { QueueInspection, QueueStore } from '../../../../core/ports/queue-store.ts'
 import { openComposedQueues } from '../../../../features/messaging/composed/open.ts'
-import { applyEach, applyInBatches } from '../batches.ts'
+import { applyEach, applyInBatches, skipAll } from '../batches.ts'
 import { emptySource } from '../empty-source.ts'
 import { withNamespaceFilter } from '../namespace-filter.ts'
-import { findStore, readEach } from '../stores.ts'
-import type { WorkName, WorkPage, WorkQuery, WorkSource } from '../types.ts'
-import { listOldestFirst, redrive } from './dead-letters.ts'
 import {
-  fromDeadLetter,
+  addResults,
+  applied,
+  changed,
+  gone,
+  isVerdict,
+  noResult,
+  pickShown,
+  skipped,
+  toResult,
+  type Verdict,
+} from '../results.ts'
+import { findStore, readEach } from '../stores.ts'
+import type {
+  Selected,
+  WorkAction,
+  WorkActResult,
+  WorkDetail,
+  WorkEntry,
+  WorkName,
+  WorkPage,
+  WorkQuery,
+  WorkSource,
+  WorkStatus,
+  WorkTarget,
+} from '../types.ts'
+import { listOldestFirst, type MessageViews, redrive, searchOnBroker } from './dead-letters.ts'
+import {
   type MessageView,
+  parsePosition,
   statuses,
   toDetail,
   toEntry,
@@ -28,7 +52,11 @@ const idLengthMax = 200
 
 export async function openMessageSource(node: HoldfastNode): Promise<WorkSource> {
   if ((await findStore(node, 'queues')) === undefined) return emptySource(statuses)
-  return withNamespaceFilter(node, 'queue', createSource(node, await openComposedQueues(node)))
+  return withNamespaceFilter(
+    node,
+    'queue',
+    createSource(new StoredMessages(node, await openComposedQueues(node))),
+  )
 }
 
 async function describeQueue(
@@ -54,89 +82,198 @@ function requireSupport<Part>(part: Part | undefined, operation: string): Part {
   )
 }
 
-function createSource(node: HoldfastNode, store: QueueStore): WorkSource {
-  const { admin, inspection } = store
-  const getInspection = () => requireSupport(inspection, 'list dead letters')
+const brokerStatuses: readonly WorkStatus[] = [{ status: 'dead', tone: 'bad', actions: ['retry'] }]
 
-  const listDead = (name: string, query: WorkQuery): Promise<WorkPage> =>
-    listOldestFirst(getInspection(), name, query, async () => {
-      const page = await admin?.list(name, { state: 'dead', limit: 1 })
-      return page?.messages[0]?.diedAtMs ?? node.runtime.clock.wallMs()
+type Candidate = WorkEntry & { readonly view: MessageView }
+
+const createSource = (messages: StoredMessages): WorkSource => ({
+  statuses: messages.statuses,
+  isBroker: messages.statuses === brokerStatuses,
+  names: () => messages.names(),
+  list: (name, query) => messages.list(name, query),
+  find: (id) => messages.find(id),
+  show: (name, id, revision) => messages.show(name, id, revision),
+  act: (name, action, target) => messages.act(name, action, target),
+})
+
+class StoredMessages {
+  readonly statuses: readonly WorkStatus[]
+  readonly #node: HoldfastNode
+  readonly #store: QueueStore
+  readonly #admin: QueueAdmin | undefined
+
+  constructor(node: HoldfastNode, store: QueueStore) {
+    this.#node = node
+    this.#store = store
+    this.#admin = store.admin
+    this.statuses = store.admin === undefined ? brokerStatuses : statuses
+  }
+
+  async names(): Promise<readonly WorkName[]> {
+    const admin = this.#admin
+    if (admin === undefined) return []
+    const names = await admin.names()
+    const first = await readEach(names.slice(0, countedMax), (name) =>
+      describeQueue(this.#store, admin, name),
+    )
+    const actions = ['pause', 'resume'] as const
+    return [...first, ...names.slice(countedMax).map((name) => ({ name, counts: {}, actions }))]
+  }
+
+  async list(name: string, query: WorkQuery): Promise<WorkPage> {
+    const { messages, next } = await this.#read(name, query)
+    return { entries: await this.#toEntries(name, messages), next }
+  }
+
+  async find(id: string): Promise<readonly WorkEntry[]> {
+    const entries = await readEach((await this.#admin?.names()) ?? [], async (name) =>
+      this.#toEntries(name, await this.#findByIds(name, [id])),
+    )
+    return entries.flat()
+  }
+
+  async show(name: string, id: string, revision?: string): Promise<WorkDetail | undefined> {
+    const views = await this.#findByIds(name, [id])
+    const exact = views.find((view) => toEntry(name, view).revision === revision)
+    const view = exact ?? findSuccessor(views, parsePosition(revision))
+    if (view === undefined) return undefined
+    const [entry] = await this.#toEntries(name, [view])
+    const { actions = [] } = this.statuses.find(({ status }) => status === entry?.status) ?? {}
+    const detail = { ...toDetail(name, view, views.length - 1, actions), ...entry }
+    const notes = [
+      ...(entry?.flags?.includes('paused') ? [pausedNote] : []),
+      ...(detail.notes ?? []),
+    ]
+    const isOtherLetter = !exact && view.state === 'dead' && parsePosition(revision) !== undefined
+    if (!isOtherLetter) return { ...detail, notes }
+    // Otherwise a second click on a button would act on a letter that nobody has looked at.
+    const link = { kind: 'message', name, id, revision: detail.revision } as const
+    const facts = [
+      { label: 'This dead letter', text: 'open it to act on it', link },
+      ...detail.facts,
+    ]
+    return { ...detail, actions: [], facts, notes: [laterLetterNote, ...notes] }
+  }
+
+  async act(name: string, action: WorkAction, target: WorkTarget): Promise<WorkActResult> {
+    requireOneOf('action on a message', action, ['retry', 'discard', 'cancel', 'pause', 'resume'])
+    // The store would create a queue whose name is mistyped.
+    if (this.#admin && !(await this.#admin.names()).includes(name)) return skipAll(target, gone)
+    if (action === 'pause' || action === 'resume') {
+      await requireSupport(this.#admin, 'pause a queue').pause(name, action === 'pause')
+      return { applied: 1, skipped: 0 }
+    }
+    if (action !== 'retry') requireSupport(this.#admin, `${action} messages`)
+    const allowed = statuses
+      .filter(({ actions }) => actions.includes(action))
+      .map(({ status }) => status)
+    if (target.filter) requireOneOf(`status for ${action}`, target.filter.status, allowed)
+    let listed: readonly MessageView[] | undefined
+    return applyInBatches(target, {
+      list: async (query) => {
+        // A discard goes newest first, or it would release the messages that wait behind a letter.
+        const page = await (action === 'retry'
+          ? this.#readDead(name, query)
+          : this.#read(name, query))
+        listed = page.messages
+        return { entries: listed.map((view) => toEntry(name, view)), next: page.next }
+      },
+      apply: async (batch) => {
+        if (action === 'cancel') return applyEach(batch, (selected) => this.#cancel(name, selected))
+        const views =
+          listed ??
+          (await this.#findByIds(
+            name,
+            batch.map(({ id }) => id),
+          ))
+        return this.#applyToLetters(name, action, batch, views)
+      },
     })
+  }
 
-  async function list(name: string, query: WorkQuery): Promise<WorkPage> {
+  /** The store changes only the letters that are still at their positions. */
+  async #applyToLetters(
+    name: string,
+    action: WorkAction,
+    batch: readonly Selected[],
+    views: readonly MessageView[],
+  ): Promise<WorkActResult> {
+    const candidates = views.map((view): Candidate => ({ ...toEntry(name, view), view }))
+    const letters = new Set<MessageView>()
+    let result = noResult
+    for (const selected of batch) {
+      const ofId = candidates.filter(({ id }) => id === selected.id)
+      const picked = pickShown(selected, ofId, ({ status }) => status === 'dead')
+      if (isVerdict(picked)) result = addResults(result, toResult(selected.id, picked))
+      else letters.add(picked.view)
+    }
+    if (letters.size === 0) return result
+    const ids = [...new Set([...letters].map(({ message }) => message.id))]
+    const positions = [...letters].map(({ position }) => position as string)
+    const count = await (action === 'retry'
+      ? redrive(this.#node, this.#inspection(), name, ids, positions)
+      : requireSupport(this.#admin, 'discard messages').discard(name, ids, positions))
+    const followers = Math.max(0, count - letters.size)
+    const lost = Math.max(0, letters.size - count)
+    return addResults(result, { applied: count - followers, skipped: lost, followers })
+  }
+
+  /** The store cancels the oldest message of an id that waits. */
+  async #cancel(name: string, selected: Selected): Promise<Verdict> {
+    const entries = (await this.#findByIds(name, [selected.id])).map((view) => toEntry(name, view))
+    const waits = ({ status }: WorkEntry) => status !== 'dead' && status !== 'in-flight'
+    const picked = pickShown(selected, entries, waits)
+    if (isVerdict(picked)) return picked
+    const hasOlder = entries.some(
+      (other) => waits(other) && Number(other.atMs) < Number(picked.atMs),
+    )
+    if (hasOlder) return skipped('an older message has the same id; cancel that one first')
+    return (await this.#store.cancel(name, selected.id)) ? applied : changed()
+  }
+
+  async #toEntries(name: string, views: readonly MessageView[]): Promise<WorkEntry[]> {
+    const waits = ({ state }: MessageView) => state !== 'dead' && state !== 'in-flight'
+    const isPaused = views.some(waits) && (await this.#admin?.isPaused(name))
+    return views.map((view) => ({
+      ...toEntry(name, view),
+      ...(isPaused && waits(view) && { flags: ['paused'] }),
+    }))
+  }
+
+  #read(name: string, query: WorkQuery): Promise<MessageViews> {
     const { status, fromMs, toMs, after, limit } = query
-    if (admin === undefined && status === 'dead') return listDead(name, query)
+    if (this.#admin === undefined && status === 'dead') return this.#readDead(name, query)
     // Messages come with their bodies.
     const page = { state: toMessageState(status), fromMs, toMs, after, limit: Math.min(limit, 200) }
-    const { messages, next } = await requireSupport(admin, `list ${status} messages`).list(
-      name,
-      page,
-    )
-    return { entries: messages.map((item) => toEntry(name, item)), next }
+    return requireSupport(this.#admin, `list ${status} messages`).list(name, page)
   }
 
-  async function findById(name: string, id: string): Promise<readonly MessageView[]> {
-    if (id.length > idLengthMax) return []
-    if (admin !== undefined) return admin.find(name, id)
-    const oldest = await getInspection().deadLetters(name, { limit: 1_000 })
-    return oldest.filter(({ message }) => message.id === id).map(fromDeadLetter)
+  #readDead(name: string, query: WorkQuery): Promise<MessageViews> {
+    return listOldestFirst(this.#inspection(), name, query, async () => {
+      const page = await this.#admin?.list(name, { state: 'dead', limit: 1 })
+      return page?.messages[0]?.diedAtMs ?? this.#node.runtime.clock.wallMs()
+    })
   }
 
-  return {
-    statuses,
-    async names() {
-      if (admin === undefined) return []
-      const names = await admin.names()
-      const first = await readEach(names.slice(0, countedMax), (name) =>
-        describeQueue(store, admin, name),
-      )
-      const actions = ['pause', 'resume'] as const
-      return [...first, ...names.slice(countedMax).map((name) => ({ name, counts: {}, actions }))]
-    },
-    list,
-    async find(id) {
-      const entries = await readEach((await admin?.names()) ?? [], async (name) =>
-        (await findById(name, id)).map((item) => toEntry(name, item)),
-      )
-      return entries.flat()
-    },
-    async show(name, id) {
-      const messages = await findById(name, id)
-      const message = messages.findLast(({ state }) => state === 'dead') ?? messages[0]
-      return message && toDetail(name, message, messages.length - 1, admin !== undefined)
-    },
-    async act(name, action, target) {
-      requireOneOf('action on a message', action, ['retry', 'discard', 'cancel', 'pause', 'resume'])
-      // The store would create a queue whose name is mistyped.
-      if (admin !== undefined && !(await admin.names()).includes(name))
-        return { applied: 0, skipped: target.ids?.length ?? 0 }
-      if (action === 'pause' || action === 'resume') {
-        await requireSupport(admin, 'pause a queue').pause(name, action === 'pause')
-        return { applied: 1, skipped: 0 }
-      }
-      const { status } = target.filter ?? {}
-      // An id can be in two states, so a filter on another status would reach the wrong message.
-      if (status !== undefined) {
-        const allowed = statuses.filter(({ actions }) => actions.includes(action))
-        requireOneOf(
-          `status for ${action}`,
-          status,
-          allowed.map((item) => item.status),
-        )
-      }
-      if (action === 'cancel')
-        return applyInBatches(target, {
-          list: (query) => list(name, query),
-          apply: (ids) => applyEach(ids, (id) => store.cancel(name, id)),
-        })
-      const apply = (ids: readonly string[]): Promise<number> =>
-        action === 'retry'
-          ? redrive(node, getInspection(), name, ids)
-          : requireSupport(admin, 'discard messages').discard(name, ids)
-      // A discard goes newest first, or it would release the messages that wait behind a letter.
-      const listPage = action === 'retry' ? listDead : list
-      return applyInBatches(target, { list: (query) => listPage(name, query), apply })
-    },
+  async #findByIds(name: string, given: readonly string[]): Promise<readonly MessageView[]> {
+    const ids = new Set(given.filter(({ length }) => length <= idLengthMax))
+    const admin = this.#admin
+    if (admin === undefined) return searchOnBroker(this.#inspection(), name, ids)
+    return (await readEach([...ids], (id) => admin.find(name, id))).flat()
   }
+
+  #inspection(): QueueInspection {
+    return requireSupport(this.#store.inspection, 'list dead letters')
+  }
+}
+
+const pausedNote = 'The queue is paused, so no consumer gets it until the queue is resumed.'
+const laterLetterNote =
+  'The dead letter that you opened is gone. This later one has the same id: it has failed again, or is another message.'
+
+/** What a dead letter may have become since it was at `position`. Without one, the message that needs an operator most. */
+function findSuccessor(views: readonly MessageView[], position?: bigint): MessageView | undefined {
+  const live = views.find(({ state }) => state !== 'dead')
+  const dead = views.findLast((view) => view.position && BigInt(view.position) > (position ?? -1n))
+  return position === undefined ? (dead ?? live) : (live ?? dead)
 }

@@ -32,18 +32,33 @@ export const toMessageState = (status: string): MessageState =>
 
 export const fromDeadLetter = (letter: DeadLetter): MessageView => ({ ...letter, state: 'dead' })
 
+/** The store gives such a letter the reason of the one that parked its key, although it has never been delivered. */
+export const isFollower = ({ state, attempts, message }: MessageView): boolean =>
+  state === 'dead' && attempts === 0 && message.key !== undefined
+
 export function toEntry(name: string, view: MessageView): WorkEntry {
-  const { message, state, attempts, publishedAtMs, diedAtMs, dueAtMs, reason } = view
+  const { message, state, attempts, publishedAtMs, diedAtMs, dueAtMs, reason, position } = view
+  const status = state === 'ready' ? 'waiting' : state
+  const cause = isFollower(view)
+    ? { summary: 'waits behind a dead letter of its key' }
+    : { error: reason?.split('\n')[0] }
   return {
     kind: 'message',
     name,
     id: message.id,
     attempts,
     dueAtMs,
-    status: state === 'ready' ? 'waiting' : state,
+    status,
+    revision: `${status}@${position === undefined ? publishedAtMs : BigInt(position)}`,
     atMs: diedAtMs ?? publishedAtMs,
-    error: reason?.split('\n')[0],
+    ...cause,
   }
+}
+
+/** The position in the revision of a dead letter. */
+export function parsePosition(revision: string | undefined): bigint | undefined {
+  const [, digits] = /^dead@(\d{1,20})$/.exec(revision ?? '') ?? []
+  return digits === undefined ? undefined : BigInt(digits)
 }
 
 function parseBody(body: string): WorkValue {
@@ -55,16 +70,16 @@ function parseBody(body: string): WorkValue {
   }
 }
 
-const stateNotes: Partial<Record<MessageState, string>> = {
-  blocked: 'It waits behind an earlier message of its key.',
-}
+const blockedNote = 'It waits behind an earlier message of its key.'
+const followerNote =
+  'It has not failed. It waits behind a dead letter of its key, and goes on when that one is retried or discarded.'
 
 /** @param others how many more messages have its id. */
 export function toDetail(
   name: string,
   view: MessageView,
   others: number,
-  canDiscard: boolean,
+  allowed: readonly WorkAction[],
 ): WorkDetail {
   const entry = toEntry(name, view)
   const { message, state, attempts, publishedAtMs, diedAtMs, dueAtMs, reason } = view
@@ -79,11 +94,16 @@ export function toDetail(
       traceId: headers.traceparent.split('-')[1],
     },
   ]
-  const allowed = statuses.find(({ status }) => status === entry.status)?.actions ?? []
-  const duplicatesNote = `The queue has ${others + 1} messages with this id. Retry and discard apply to all dead ones, and cancel to the oldest that waits.`
+  const duplicatesNote = `The queue has ${others + 1} messages with this id. An action applies only to this one.`
+  const notes = [
+    state === 'blocked' && blockedNote,
+    isFollower(view) && followerNote,
+    others > 0 && duplicatesNote,
+  ]
   return {
     ...entry,
-    actions: allowed.filter((action: WorkAction) => canDiscard || action !== 'discard'),
+    // A retry of a follower would also retry the letter before it.
+    actions: allowed.filter((action) => action !== 'retry' || !isFollower(view)),
     facts: facts.filter((fact) => fact !== false),
     values: [
       { label: 'Body', value: parseBody(body) },
@@ -93,7 +113,7 @@ export function toDetail(
         : [{ label: 'Headers', value: { json: headers } }]),
     ],
     attemptList:
-      reason === undefined
+      entry.error === undefined
         ? []
         : [
             {
@@ -104,6 +124,6 @@ export function toDetail(
               stack: reason,
             },
           ],
-    notes: [stateNotes[state] ?? [], others > 0 ? duplicatesNote : []].flat(),
+    notes: notes.filter((note) => note !== false),
   }
 }

@@ -93,7 +93,7 @@ export function createOutboxTable(database: DatabaseStore, namespace: string): O
     async findByIds(filter, ids, hasMessages = false) {
       const { text, values } = fromClause(filter)
       const list = ids.map(() => '?').join(', ')
-      const statement = `SELECT ${columns(hasMessages)} ${text} AND id IN (${list}) ORDER BY seq LIMIT ${hasMessages ? 1 : 1_000}`
+      const statement = `SELECT ${columns(hasMessages)} ${text} AND id IN (${list}) ORDER BY seq LIMIT ${hasMessages ? 100 : 1_000}`
       return (await read(statement, [...values, ...ids])).map(parseRow)
     },
   }

@@ -17,8 +17,11 @@ import type { StoredMessage } from '../../../../features/messaging/outbox/stored
 import { applyEach, applyInBatches } from '../batches.ts'
 import { emptySource } from '../empty-source.ts'
 import { withNamespaceFilter } from '../namespace-filter.ts'
+import { applied, changed, isVerdict, pickShown, skipped, type Verdict } from '../results.ts'
 import { findStore } from '../stores.ts'
 import type {
+  Selected,
+  WorkActResult,
   WorkDetail,
   WorkEntry,
   WorkFilter,
@@ -76,6 +79,7 @@ function toEntry(node: HoldfastNode, name: string, row: OutboxRow): WorkEntry {
     name,
     id: row.id,
     status,
+    revision: `${status}@${row.seq}`,
     atMs: row.at,
     summary: `to ${row.target}`,
     error,
@@ -184,8 +188,10 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
         entries.push(...(await findById(name, id, false)).map((row) => toEntry(node, name, row)))
       return entries
     },
-    async show(name, id) {
-      const [row] = await findById(name, id, true)
+    async show(name, id, revision) {
+      const rows = await findById(name, id, true)
+      // A row keeps its number when it is retried.
+      const row = rows.find(({ seq }) => revision?.endsWith(`@${seq}`)) ?? rows[0]
       return row && toDetail(node, name, row)
     },
     async act(name, action, target) {
@@ -195,23 +201,31 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
         action === 'retry'
           ? moveRow(database.dialect, `${path}.dead`, path, row, null)
           : deleteRows(database.dialect, `${path}.dead`, [row])
-      async function apply(ids: readonly string[]): Promise<number> {
-        // Rows are moved sequentially, so that the relay sees the rows of a key in order.
-        let previous: Promise<unknown> = Promise.resolve()
-        const rows = await table.findByIds({ name, isDead: true }, ids)
-        const applied = await applyEach(
-          // Newest first, or the relay would send a row that waits behind a discarded one.
-          action === 'retry' ? rows : rows.toReversed(),
-          (row) => {
-            const done = previous.then(
-              async () => (await database.run(statementFor(row))).changed > 0,
-            )
-            previous = done
-            return done
-          },
+      async function apply(batch: readonly Selected[]): Promise<WorkActResult> {
+        const rows = await table.findByIds(
+          { name, isDead: true },
+          batch.map(({ id }) => id),
         )
+        const candidates = rows.map((row) => ({ ...toEntry(node, name, row), row }))
+        const picks = batch.map((selected) => {
+          const ofId = candidates.filter(({ id }) => id === selected.id)
+          const picked =
+            ofId.length > 0 ? pickShown(selected, ofId) : skipped('it is not a dead letter')
+          return { id: selected.id, picked, seq: isVerdict(picked) ? 0 : Number(picked.row.seq) }
+        })
+        // One at a time, so that the relay sees the rows of a key in order. A discard goes newest first, or the relay would
+        // send a row that waits behind a discarded one.
+        picks.sort((a, b) => (action === 'retry' ? a.seq - b.seq : b.seq - a.seq))
+        let previous: Promise<Verdict> = Promise.resolve(applied)
+        const result = await applyEach(picks, ({ picked }) => {
+          previous = previous.then(async () => {
+            if (isVerdict(picked)) return picked
+            return (await database.run(statementFor(picked.row))).changed > 0 ? applied : changed()
+          })
+          return previous
+        })
         database.notify(path)
-        return applied
+        return result
       }
       return applyInBatches(target, {
         list: (query) => list(name, query, action === 'discard'),

@@ -16,6 +16,7 @@ import type { WorkEntry } from '../types.ts'
 import {
   deriveActivity,
   findLastEnded,
+  isCancelPending,
   listOpenCalls,
   type RunPosition,
   readSnapshot,
@@ -63,10 +64,13 @@ export function createActivityReader({ runtime: { clock } }: HoldfastNode): With
     }))
     const open = runs.flatMap(({ position }) => position.open)
     const snapshot = await readSnapshot(store, clock.wallMs(), open)
-    const byId = new Map(
-      runs.map(({ run, position }) => [run.id, deriveActivity(snapshot, name, run, position)]),
-    )
-    return entries.map((entry) => ({ ...entry, activity: byId.get(entry.id) }))
+    const byId = new Map(runs.map((item) => [item.run.id, item]))
+    return entries.map((entry) => {
+      const { run, position } = byId.get(entry.id) ?? {}
+      if (run === undefined || position === undefined) return entry
+      const flags = [...(entry.flags ?? []), ...(position.isCancelled ? ['cancel-requested'] : [])]
+      return { ...entry, flags, activity: deriveActivity(snapshot, name, run, position) }
+    })
   }
 }
 
@@ -88,6 +92,7 @@ async function readPosition(context: ReadContext, run: StoredJob): Promise<RunPo
       open,
       last: findLastEnded(history),
       parkedKey: history.parked?.keys[0],
+      isCancelled: isCancelPending(history, run),
       isPartial: from > 0,
     }
     const isFound = run.status === 'parked' ? history.parked !== undefined : open.length > 0

@@ -28,6 +28,8 @@ export interface StoreSnapshot {
   readonly names: ReadonlyMap<string, JobName>
   /** The versions that live workers support, by name. */
   readonly versions: ReadonlyMap<string, readonly number[]>
+  /** Whether the store keeps a list of workers. */
+  readonly knowsWorkers: boolean
   /** Keyed by `childKey`. An `undefined` value means that the store lacks the child, and a missing key that it was not read. */
   readonly children: ReadonlyMap<string, StoredJob | undefined>
 }
@@ -63,7 +65,7 @@ export async function readSnapshot(
     const numbers = definition?.versions.map(({ version }) => version) ?? []
     versions.set(name, [...(versions.get(name) ?? []), ...numbers])
   }
-  return { nowMs, names, versions, children }
+  return { nowMs, names, versions, knowsWorkers: store.admin !== undefined, children }
 }
 
 /** Newest first. */
@@ -121,6 +123,22 @@ export function findMissingVersion(
   )
   return hasEnded(job.status) || versions.length === 0 || isKnown ? undefined : version
 }
+
+/** Why no worker would take the job or run if it were due, as a clause. */
+export function findObstacle(
+  snapshot: StoreSnapshot,
+  name: string,
+  job: StoredJob,
+): string | undefined {
+  if (snapshot.names.get(name)?.isPaused) return `${name} is paused`
+  if (snapshot.knowsWorkers && !snapshot.versions.has(name)) return `${name} has no live worker`
+  const version = findMissingVersion(snapshot, name, job)
+  return version === undefined ? undefined : `no live worker has version ${version}`
+}
+
+/** A run keeps its status until a worker has seen the cancel. */
+export const isCancelPending = ({ stop }: History, { status }: StoredJob): boolean =>
+  stop !== undefined && stop.error === undefined && !hasEnded(status)
 
 /** Returns the status of the job or run as a whole. */
 function rowStatus(snapshot: StoreSnapshot, name: string, job: StoredJob): LiveStatus {
@@ -181,6 +199,7 @@ export interface RunPosition {
   readonly open: readonly OpenCall[]
   readonly last?: Pick<CallRecord, 'key' | 'endedAtMs'> | undefined
   readonly parkedKey?: string | undefined
+  readonly isCancelled?: boolean | undefined
   /** Earlier entries were not read. */
   readonly isPartial?: boolean | undefined
 }

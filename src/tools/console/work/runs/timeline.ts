@@ -29,6 +29,9 @@ export function buildTimeline(
   history: History,
 ): WorkStep[] {
   const forkPoints = findForkPoints(history)
+  const stop = history.stop && history.read(history.stop.at)
+  const stoppedAtMs: number | undefined =
+    Object(stop).atMs ?? (hasEnded(run.status) ? run.changedAtMs : undefined)
   let remainingLength = valuesLengthMax
 
   /** @param at the position of the entry that holds the value. */
@@ -42,7 +45,9 @@ export function buildTimeline(
 
   function callToStep(record: CallRecord): WorkStep {
     const call = toCallView(history, record, hasEnded(run.status))
-    const { startedAtMs, endedAtMs, child, error } = call
+    const { startedAtMs, child, error } = call
+    // A cancel writes no end for the calls that it interrupts.
+    const endedAtMs = call.endedAtMs ?? (call.status === 'cancelled' ? stoppedAtMs : undefined)
     const isOpen = call.status === 'running' || call.status === 'waiting'
     const { status, dueAtMs = call.dueAtMs } = isOpen
       ? callStatus(snapshot, name, run, record)

@@ -2,25 +2,23 @@
  * Sagas, TCC, commits and choreographies, as they are stored.
  */
 
-import { requireOneOf } from '../../../../core/options/arguments.ts'
+import { LimitExceededError } from '../../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore } from '../../../../core/ports/record-store.ts'
 import { decisions, retainMsDefault } from '../../../../core/primitives/decision/decision.ts'
 import type { Decision } from '../../../../core/primitives/decision/types.ts'
-import { commitOperator } from '../../../../features/transactions/coordinator/operator.ts'
-import { discardTransaction } from '../../../../features/transactions/find-transactions/discard.ts'
 import { watchedTransactions } from '../../../../features/transactions/find-transactions/progress.ts'
-import { runOperatorAction } from '../../../../features/transactions/find-transactions/stored-transactions.ts'
-import { isCancellable } from '../../../../features/transactions/saga/definition-registry.ts'
 import { createInputStore } from '../../../../features/transactions/saga/inputs.ts'
-import { getNodeSagas } from '../../../../features/transactions/saga/node-sagas.ts'
-import { sagaPrefix } from '../../../../features/transactions/saga/view.ts'
-import { applyEach, applyInBatches } from '../batches.ts'
-import { withAttention } from '../decisions/attention.ts'
+import { listTaggedKeys } from '../../../../features/transactions/steps/tag-index.ts'
+import { type DecisionSource, withAttention } from '../decisions/attention.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { emptySource } from '../empty-source.ts'
-import { findStore } from '../stores.ts'
-import type { WorkAction, WorkSource, WorkStatus, WorkTarget } from '../types.ts'
+import { gone } from '../results.ts'
+import { parseTag } from '../search/tag-text.ts'
+import { findStore, readEach } from '../stores.ts'
+import type { WorkSource, WorkStatus } from '../types.ts'
+import { labelValue } from '../values.ts'
+import { applyToTransaction } from './actions.ts'
 import { toDetail, toEntry, transactionFamilies } from './views.ts'
 
 const statuses: readonly WorkStatus[] = [
@@ -32,7 +30,7 @@ const statuses: readonly WorkStatus[] = [
   { status: 'discarded', tone: 'idle', actions: [] },
 ]
 
-const cancelReason = 'cancelled by an operator'
+const taggedMax = 500
 
 export async function openSagaSource(node: HoldfastNode): Promise<WorkSource> {
   const records = await findStore(node, 'records')
@@ -45,7 +43,7 @@ export async function openSagaSource(node: HoldfastNode): Promise<WorkSource> {
   })
 }
 
-function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
+function createSource(node: HoldfastNode, records: RecordStore): DecisionSource {
   const store = decisions(node.runtime, records)
   const lists = createDecisionLists(node, records, transactionFamilies)
   const inputs = createInputStore(node.runtime, records, retainMsDefault)
@@ -58,68 +56,54 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
     return (await Promise.all(lookups)).find((decision) => decision !== undefined)
   }
 
-  async function apply(
-    name: string,
-    id: string,
-    action: WorkAction,
-    { reason, step }: WorkTarget,
-  ): Promise<boolean> {
-    const decision = await read(name, id)
-    // Also keeps `cancel` from storing a tombstone for an id that was never used.
-    if (decision === undefined || !toDetail(decision).actions.includes(action)) return false
-    if (action === 'discard')
-      return discardTransaction({ runtime: node.runtime, records }, decision.key)
-    if (action !== 'cancel') {
-      const operation = action === 'roll-back' ? 'rollBack' : (action as 'retry' | 'skip' | 'force')
-      return runOperatorAction(node, {
-        action: operation,
-        name,
-        id,
-        reason,
-        step: step ?? Object(decision.state).parked?.step,
-      })
-    }
-    if (!decision.key.startsWith(sagaPrefix))
-      return commitOperator(node, name).cancel(id, cancelReason)
-    const engine = await getNodeSagas(node).engine()
-    const result = await engine.cancel(name, id, cancelReason, (state) =>
-      isCancellable(undefined, state),
+  /**
+   * @param text the value of any tag, or `NAME=VALUE`.
+   * @param needsAll throws if there are too many. That must not hide a transaction that has the text as its id.
+   */
+  async function findTagged(text: string, needsAll: boolean): Promise<Decision<never, never>[]> {
+    const [name = '', value = text] = Object.entries(parseTag(text) ?? {})[0] ?? []
+    const context = { runtime: node.runtime, records }
+    const keys = await readEach([...new Set([text, value])], (item) =>
+      listTaggedKeys(context, item, taggedMax + 1),
     )
-    return result === 'asked'
+    if (needsAll && keys.flat().length > taggedMax)
+      throw new LimitExceededError(
+        `over ${taggedMax} transactions have this tag; filter the list of their name by it`,
+      )
+    const found = await readEach(keys.flat(), (key) => store.find<never, never>(key))
+    return found
+      .filter((decision) => decision !== undefined)
+      .filter((decision) => {
+        const tags = toEntry(decision).tags ?? {}
+        return tags[name] === value || Object.values(tags).includes(text)
+      })
   }
 
-  const source: WorkSource = {
+  return {
     statuses,
+    subject: 'a transaction',
+    actions: ['retry', 'cancel', 'skip', 'roll-back', 'force', 'discard'],
     names: () => lists.names(statuses),
     async list(name, query) {
-      const { found, next } = await lists.list(name, query)
-      return { entries: found.map(toEntry), next }
+      const { found, ...page } = await lists.list(name, query)
+      return { ...page, entries: found.map(toEntry) }
     },
-    find: async (id) => (await lists.find(id)).map(toEntry),
+    async find(text) {
+      const byId = await lists.find(text)
+      const found = [...byId, ...(await findTagged(text, byId.length === 0))]
+      return [...new Map(found.map((decision) => [decision.key, toEntry(decision)])).values()]
+    },
     async show(name, id) {
       const decision = await read(name, id)
       if (decision === undefined) return undefined
       const input =
         decision.state === null ? undefined : await inputs.load(decision.key, decision.state)
-      return {
-        ...toDetail(decision),
-        values: input === undefined ? [] : [{ label: 'Input', value: { json: input } }],
-      }
+      return { ...toDetail(decision), values: labelValue('Input', () => input) }
     },
-    async act(name, action, target) {
-      requireOneOf('action on a transaction', action, [
-        'retry',
-        'cancel',
-        'skip',
-        'roll-back',
-        'force',
-        'discard',
-      ])
-      return applyInBatches(target, {
-        list: (query) => source.list(name, query),
-        apply: (ids) => applyEach(ids, (id) => apply(name, id, action, target)),
-      })
+    async apply(name, selected, action, { reason, step }) {
+      const decision = await read(name, selected.id)
+      if (decision === undefined) return gone
+      return applyToTransaction(node, records, { action, selected, decision, reason, step })
     },
   }
-  return source
 }

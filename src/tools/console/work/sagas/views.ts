@@ -16,11 +16,13 @@ import {
   isBlocked,
   listBranches,
   type StoredCommit,
-  toCommitView,
   withRegistrations,
 } from '../../../../features/transactions/coordinator/state.ts'
+import {
+  type TransactionView,
+  toTransactionView,
+} from '../../../../features/transactions/find-transactions/find-transactions.ts'
 import { progressOf } from '../../../../features/transactions/find-transactions/progress.ts'
-import type { TransactionView } from '../../../../features/transactions/find-transactions/stored-transactions.ts'
 import { isDeferred } from '../../../../features/transactions/saga/progress/partial-results.ts'
 import { parkedOf } from '../../../../features/transactions/saga/state.ts'
 import { isParkedAtPivot } from '../../../../features/transactions/saga/transitions.ts'
@@ -29,7 +31,6 @@ import {
   type StoredSaga,
   sagaListing,
   sagaPrefix,
-  toDurableView,
 } from '../../../../features/transactions/saga/view.ts'
 import type { DecisionFamily } from '../decisions/entries.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStep } from '../types.ts'
@@ -48,7 +49,6 @@ interface Description {
 }
 
 interface TransactionFamily extends DecisionFamily {
-  toView(stored: StoredDecision): TransactionView
   describe(stored: StoredDecision): Description
 }
 
@@ -106,19 +106,16 @@ export const transactionFamilies: readonly TransactionFamily[] = [
   {
     prefix: sagaPrefix,
     listingOf: sagaListing,
-    toView: (stored) => toDurableView(stored),
     describe: describeSaga,
   },
   {
     prefix: commitPrefix,
     listingOf: commitListing,
-    toView: (stored) => toCommitView(stored),
     describe: describeCommit,
   },
   {
     prefix: choreographyPrefix,
     listingOf: choreographyListing,
-    toView: toChoreographyView,
     describe: describeChoreography,
   },
 ]
@@ -131,9 +128,22 @@ function reasonOf({ end, reason, steps }: TransactionView): string | undefined {
   return reason ?? steps.findLast(({ error }) => error !== undefined)?.error
 }
 
+const operatorRequests = ['cancel', 'retry', 'skip', 'roll-back', 'force']
+
+/** Other requests are registrations of branches, and events of a choreography. */
+function listRequested({ requests }: StoredDecision): string[] {
+  const kinds = new Set(requests.map(({ body }) => Object(body).kind))
+  return operatorRequests.filter((kind) => kinds.has(kind))
+}
+
+function flagsOf(stored: StoredDecision): string[] {
+  const isForced = Object(stored.outcome).outcome?.status === 'forced'
+  return isForced ? ['forced'] : listRequested(stored).map((kind) => `${kind}-requested`)
+}
+
 export function toEntry(stored: StoredDecision): WorkEntry {
   const family = familyOf(stored)
-  const view = family.toView(stored)
+  const view = toTransactionView(stored)
   const { status, atMs } = family.listingOf(stored)
   const { timeline } = family.describe(stored)
   const parkedStep = status === 'parked' && Object(stored.state).parked?.step
@@ -143,13 +153,18 @@ export function toEntry(stored: StoredDecision): WorkEntry {
     timeline.findLast((step) => ['running', 'waiting', 'failed', 'refused'].includes(step.status))
   const at = current && `at ${current.type} ${current.label}`
   const isDiscarded = status === 'discarded'
-  const summary = isDiscarded ? `was ${view.end?.status}` : status === 'committed' ? undefined : at
+  const decision = view.status !== 'ended' && view.decision && `decision: ${view.decision}`
+  const progress = status === 'committed' ? '' : [decision, at].filter(Boolean).join(', ')
+  const summary = isDiscarded ? `was ${view.end?.status}` : progress || undefined
   const error = isDiscarded ? undefined : reasonOf(view)?.split('\n')[0]
   return {
     kind: 'saga',
     name: view.name,
     id: view.id,
     status,
+    revision: `${status}@${Math.floor(atMs)}`,
+    flags: flagsOf(stored),
+    tags: view.tags,
     atMs: atMs || undefined,
     summary,
     error,
@@ -162,12 +177,13 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   const entry = toEntry(stored)
   const { way: protocol, timeline, parkedActions, canCancel, canForce } = family.describe(stored)
   const { status, atMs } = entry
-  const { epoch, owner, requests } = stored
+  const { epoch, owner } = stored
   const { version, startedAtMs, traceparent, parked, steps = [] } = Object(stored.state)
-  const view = family.toView(stored)
+  const view = toTransactionView(stored)
   const reason = status === 'discarded' ? discardedNote : reasonOf(view)
   const hasEnded = status !== 'running' && status !== 'parked'
-  const { decision = view.decision, failure } = (hasEnded ? undefined : progressOf(stored)) ?? {}
+  const { decision } = view
+  const failure = hasEnded ? undefined : progressOf(stored)?.failure
   const facts: (WorkFact | false)[] = [
     { label: 'Kind', text: version === undefined ? protocol : `${protocol}, version ${version}` },
     decision !== undefined && { label: 'Decision', text: decision },
@@ -175,6 +191,7 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
       label: 'Failing step',
       text: `${failure.step}, attempt ${failure.attempts}`,
     },
+    ...Object.entries(view.tags ?? {}).map(([name, text]) => ({ label: `Tag ${name}`, text })),
     startedAtMs !== undefined && { label: 'Started', atMs: startedAtMs },
     status !== 'running' && atMs !== undefined && { label: hasEnded ? 'Ended' : 'Parked', atMs },
     hasEnded &&
@@ -195,9 +212,10 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   const notes = [
     ...(reason === undefined ? [] : [`${reasonLabels[status]}: ${reason}`]),
     ...inDoubt.map(({ name }) => `An attempt of "${name}" may have taken effect.`),
-    ...(requests.length > 0 && protocol !== 'choreography'
-      ? ['A request is stored. A process that defines this transaction will act on it.']
-      : []),
+    ...listRequested(stored).map(
+      (kind) =>
+        `A ${kind} is requested. A process that defines this transaction has yet to carry it out.`,
+    ),
   ]
   const runningActions: WorkAction[] = canForce ? ['force'] : canCancel ? ['cancel'] : []
   const mayDiscard = stored.status === 'settled' && status !== 'discarded'
@@ -208,6 +226,7 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
     ...entry,
     actions,
     parkedStep,
+    transaction: { ...view, ...(failure && { failure }) },
     facts: facts.filter((fact) => fact !== false),
     timeline,
     notes,

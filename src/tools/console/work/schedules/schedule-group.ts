@@ -19,6 +19,8 @@ export interface ScheduleGroup {
   toDetail(record: StoredRecord, nowMs: number): Promise<WorkDetail>
   /** @returns `undefined` if the action would change nothing. */
   planChange(record: StoredRecord, action: WorkAction, nowMs: number): Change | undefined
+  /** Why a run that is requested now does not begin at once, as a clause. */
+  explainWait(record: StoredRecord): Promise<string>
   /** @returns `false` on a conflict. */
   beforeDiscard?(records: RecordStore, record: StoredRecord): Promise<boolean>
 }
@@ -48,17 +50,40 @@ export function deriveState(
   return { status: dueAtMs !== undefined && dueAtMs < nowMs - lateMs ? 'late' : 'active', dueAtMs }
 }
 
-export function timeFacts({ status, dueAtMs }: WorkEntry, times: DueTimes | undefined): WorkFact[] {
-  if (status === 'late') return [{ label: 'Due since', atMs: dueAtMs }]
+export const needsProcess =
+  'no process has begun it yet, and only one that defines the schedule can'
+
+/** @param isLate a schedule that is also failing has that status. */
+export function flagsOf(status: string, isLate: boolean, { requestedAtMs }: Control): string[] {
+  const flags: string[] = []
+  if (isLate && status !== 'late') flags.push('overdue')
+  if (requestedAtMs !== undefined) flags.push('run-requested')
+  return flags
+}
+
+const isOverdue = ({ status, flags }: WorkEntry): boolean =>
+  status === 'late' || flags?.includes('overdue') === true
+
+/** @param timeZone of a cron line. The page adds the time in the reader's zone. */
+export function timeFacts(
+  entry: WorkEntry,
+  times: DueTimes | undefined,
+  timeZone: string | undefined,
+): WorkFact[] {
+  const labels = isOverdue(entry) ? ['Due since'] : ['Next run', 'Then', 'And then']
   const facts: WorkFact[] = []
-  let atMs = dueAtMs
-  for (const label of ['Next run', 'Then', 'And then']) {
+  let atMs = entry.dueAtMs
+  for (const label of labels) {
     if (atMs === undefined) break
-    facts.push({ label, atMs })
+    facts.push({ label, atMs, ...(timeZone && { text: formatInZone(atMs, timeZone) }) })
     atMs = times?.next(atMs)
   }
   return facts
 }
+
+/** Swedish has the order of ISO 8601. */
+const formatInZone = (atMs: number, timeZone: string): string =>
+  `${new Date(atMs).toLocaleString('sv-SE', { timeZone })} in ${timeZone}`
 
 export const boundFacts = ({ startAtMs, endAtMs }: ScheduleBounds = {}): WorkFact[] =>
   [
@@ -66,14 +91,9 @@ export const boundFacts = ({ startAtMs, endAtMs }: ScheduleBounds = {}): WorkFac
     { label: 'End', atMs: endAtMs },
   ].filter(({ atMs }) => atMs !== undefined)
 
-export function notesOf(
-  { status }: WorkEntry,
-  { requestedAtMs }: Control,
-  lateReason = 'no process runs it, or its previous run has not ended.',
-): string[] {
+export function notesOf(entry: WorkEntry, waitReason: string): string[] {
   return [
-    status === 'late' && `It is overdue: ${lateReason}`,
-    requestedAtMs !== undefined &&
-      'A run was requested. It begins once a process is free to run it.',
+    isOverdue(entry) && `It is overdue: ${waitReason}.`,
+    entry.flags?.includes('run-requested') === true && `A run is requested: ${waitReason}.`,
   ].filter((note) => note !== false)
 }

@@ -18,12 +18,14 @@ import {
 } from '../../../../features/jobs/schedules/stored-schedule.ts'
 import { findStore } from '../stores.ts'
 import type { WorkEntry, WorkFact } from '../types.ts'
-import { formatInterval, toWorkValue } from '../values.ts'
+import { formatInterval, labelValue } from '../values.ts'
 import { createFailureReader, type GetFailure } from './last-failures.ts'
 import {
   allowedActions,
   boundFacts,
   deriveState,
+  flagsOf,
+  needsProcess,
   notesOf,
   type ScheduleGroup,
   timeFacts,
@@ -63,7 +65,10 @@ export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet)
     getFailure: GetFailure,
   ): WorkEntry {
     const error = getFailure(stored)
-    return error === undefined || stored.isPaused ? entry : { ...entry, status: 'failing', error }
+    const isFailing = error !== undefined && !stored.isPaused
+    const status = isFailing ? 'failing' : entry.status
+    const flags = flagsOf(status, entry.status === 'late', stored)
+    return { ...entry, status, flags, ...(isFailing && { error }) }
   }
 
   const readJob = async (id: string) =>
@@ -74,10 +79,10 @@ export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet)
       ? []
       : [{ label: 'Its status', text: job.status, link: { ...to, id: job.id } }]
 
-  const explainLate = (last: StoredJob | undefined): string =>
+  const explainWait = (last: StoredJob | undefined): string =>
     last === undefined || hasEnded(last.status) || overlap === 'allow'
-      ? 'no process runs it. Start one that defines this set of schedules.'
-      : `its last run is still ${last.status}, and runs must not overlap. Open that run to see why, or cancel it.`
+      ? needsProcess
+      : `its last run is still ${last.status}, and runs must not overlap`
 
   return {
     name,
@@ -111,7 +116,7 @@ export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet)
           ...(lastId === undefined
             ? []
             : [{ label: 'Last run', atMs: entry.atMs }, ...lastRunFacts(last)]),
-          ...timeFacts(entry, times),
+          ...timeFacts(entry, times, 'cron' in stored.timing ? stored.timing.timeZone : undefined),
           ...boundFacts(stored.timing),
           { label: 'Missed runs', text: missed },
           { label: 'Overlap', text: overlap },
@@ -119,12 +124,16 @@ export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet)
           ...(priority === undefined ? [] : [{ label: 'Priority', text: String(priority) }]),
           ...(version === undefined ? [] : [{ label: 'Input version', text: String(version) }]),
         ],
-        values: [{ label: 'Input', value: toWorkValue(() => decodeValue(input)) }],
+        values: labelValue('Input', () => decodeValue(input)),
         notes: [
           ...(entry.error ? [`Failing: ${entry.error}`] : []),
-          ...notesOf(entry, stored, explainLate(last)),
+          ...notesOf(entry, explainWait(last)),
         ],
       }
+    },
+    async explainWait(record) {
+      const { lastId } = parse(record)
+      return explainWait(lastId === undefined ? undefined : await readJob(lastId))
     },
     beforeDiscard: (records, record) => rememberLastJob(records, name, record, readJob),
     planChange(record, action, nowMs) {

@@ -8,8 +8,18 @@ import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../../core/ports/record-store.ts'
 import { parseSet, setsSpace } from '../../../../features/jobs/schedules/stored-schedule.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
+import { applied, changed, gone, isAsShown, requested, skipped, type Verdict } from '../results.ts'
+import { digestText } from '../search/search.ts'
 import { findStore, readEach } from '../stores.ts'
-import type { WorkAction, WorkEntry, WorkName, WorkPage, WorkQuery, WorkSource } from '../types.ts'
+import type {
+  Selected,
+  WorkAction,
+  WorkEntry,
+  WorkName,
+  WorkPage,
+  WorkQuery,
+  WorkSource,
+} from '../types.ts'
 import { type ScheduleGroup, statuses } from './schedule-group.ts'
 import { createSetGroup } from './sets.ts'
 import { createStaticGroup } from './static-schedules.ts'
@@ -23,6 +33,18 @@ const setsMax = 1_000
 const conflictsMax = 100
 
 type OpenGroup = ScheduleGroup & { readonly records: RecordStore }
+
+const redundancies: Partial<Record<WorkAction, string>> = {
+  pause: 'it is paused already',
+  resume: 'it is not paused',
+  'run-now': 'a run was requested before, and has not begun',
+}
+
+/** The version of the record would not do, because every run changes it. The summary has the timing. */
+const withRevision = <Entry extends WorkEntry>(entry: Entry): Entry => ({
+  ...entry,
+  revision: `${entry.status}@${digestText(entry.summary ?? '')}`,
+})
 
 export function createScheduleSource(node: HoldfastNode): WorkSource {
   const nowMs = (): number => Math.floor(node.runtime.clock.wallMs())
@@ -59,7 +81,7 @@ export function createScheduleSource(node: HoldfastNode): WorkSource {
     for (let pages = 0; pages < pagesMax; pages += 1) {
       const page = { limit: pageSize, ...(after === undefined ? {} : { after }) }
       const rows = await group.records.list(group.space, page)
-      for (const entry of await group.toEntries(rows, nowMs())) {
+      for (const entry of await toEntries(group, rows)) {
         if (entries.length === limit) return { entries, next: after }
         const isInTime =
           entry.atMs === undefined
@@ -74,20 +96,32 @@ export function createScheduleSource(node: HoldfastNode): WorkSource {
   }
 
   /** Applies the action with a compare-and-set, and retries on a conflict. */
-  async function change(group: OpenGroup, key: string, action: WorkAction): Promise<boolean> {
+  async function change(
+    group: OpenGroup,
+    selected: Selected,
+    action: WorkAction,
+  ): Promise<Verdict> {
     const { records, space } = group
+    const key = selected.id
     for (let attempt = 0; attempt < conflictsMax; attempt += 1) {
       const record = await records.get(space, key)
-      const write = record && group.planChange(record, action, nowMs())
-      if (record === undefined || write === undefined) return false
+      if (record === undefined) return gone
+      const [entry] = await toEntries(group, [record])
+      if (entry && !isAsShown(selected, entry)) return changed(entry.status)
+      const write = group.planChange(record, action, nowMs())
+      if (write === undefined) return skipped(redundancies[action] as string)
+      const verdict = action === 'run-now' ? requested(await group.explainWait(record)) : applied
       if (action === 'discard' && (await group.beforeDiscard?.(records, record)) === false) continue
       const version = await records.put({ space, key, expected: record.version, ...write })
       if (version === undefined) continue
       counter.invalidate(group.name)
-      return true
+      return verdict
     }
     throw new StoreBusyError(`the schedule "${key}" keeps being changed by other processes`)
   }
+
+  const toEntries = async (group: OpenGroup, rows: readonly StoredRecord[]) =>
+    (await group.toEntries(rows, nowMs())).map(withRevision)
 
   const readRecord = (group: OpenGroup, id: string): Promise<StoredRecord | undefined> =>
     group.records.get(group.space, id)
@@ -102,14 +136,14 @@ export function createScheduleSource(node: HoldfastNode): WorkSource {
     async find(id) {
       const rows = await readEach(await listGroups(), async (group) => {
         const record = await readRecord(group, id)
-        return record === undefined ? [] : group.toEntries([record], nowMs())
+        return record === undefined ? [] : toEntries(group, [record])
       })
       return rows.flat()
     },
     async show(name, id) {
       const group = await findGroup(name)
       const record = group && (await readRecord(group, id))
-      return record && group?.toDetail(record, nowMs())
+      return group && record && withRevision(await group.toDetail(record, nowMs()))
     },
     async act(name, action, target) {
       requireOneOf('action on a schedule', action, ['pause', 'resume', 'run-now', 'discard'])
@@ -118,7 +152,7 @@ export function createScheduleSource(node: HoldfastNode): WorkSource {
         throw new InvalidArgumentError(`the store has no schedules named "${name}"`)
       return applyInBatches(target, {
         list: (query) => readPage(group, query),
-        apply: (ids) => applyEach(ids, (id) => change(group, id, action)),
+        apply: (batch) => applyEach(batch, (selected) => change(group, selected, action)),
       })
     },
   }

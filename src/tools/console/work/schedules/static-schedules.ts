@@ -11,6 +11,8 @@ import {
   allowedActions,
   boundFacts,
   deriveState,
+  flagsOf,
+  needsProcess,
   notesOf,
   type ScheduleGroup,
   timeFacts,
@@ -27,20 +29,25 @@ function read({ key, value }: StoredRecord, nowMs: number) {
   const stateFrom = (fromMs: number) => deriveState({ ...stored, throughMs: fromMs }, times, nowMs)
   // With `missed: 'skip'`, due times pass during a run or a restart by design. Two in a row without a run make it late.
   const idleSinceMs = open.length > 0 ? nowMs : Math.max(throughMs, last?.endedAtMs ?? 0)
-  const { status } = stateFrom(stored.skipsMissed ? (times?.next(idleSinceMs) ?? nowMs) : throughMs)
+  const state = stateFrom(stored.skipsMissed ? (times?.next(idleSinceMs) ?? nowMs) : throughMs)
   const { dueAtMs } = stateFrom(stored.skipsMissed ? Math.max(throughMs, nowMs) : throughMs)
+  const status = state.status !== 'paused' && last?.error !== undefined ? 'failing' : state.status
   const entry: WorkEntry = {
     kind: 'schedule',
     name,
     id: key,
     dueAtMs,
-    status: status !== 'paused' && last?.error !== undefined ? 'failing' : status,
+    status,
+    flags: flagsOf(status, state.status === 'late', stored),
     atMs: open.at(-1)?.dueMs ?? last?.dueMs,
     summary: line && `${line.cron} in ${line.timeZone}`,
     error: last?.error,
   }
   return { stored, times, entry }
 }
+
+const explainWait = ({ open }: ReturnType<typeof parseState>): string =>
+  open.length > 0 ? `its last run has not ended, and ${needsProcess}` : needsProcess
 
 export function createStaticGroup(): ScheduleGroup {
   return {
@@ -61,12 +68,17 @@ export function createStaticGroup(): ScheduleGroup {
       return {
         ...entry,
         actions: allowedActions(entry),
-        facts: [...last, ...timeFacts(entry, times), ...boundFacts(stored.line)],
+        facts: [
+          ...last,
+          ...timeFacts(entry, times, stored.line?.timeZone),
+          ...boundFacts(stored.line),
+        ],
         values: [],
         attemptList: [...ended, ...open],
-        notes: notesOf(entry, stored),
+        notes: notesOf(entry, explainWait(stored)),
       }
     },
+    explainWait: async ({ key, value }) => explainWait(parseState(key, value)),
     planChange({ key, value }, action, nowMs) {
       const stored = parseState(key, value)
       if (action === 'discard') return { expiresInMs: 0, wakes: true }

@@ -31,6 +31,8 @@ export interface ErrorGroup extends Occurrences {
 export interface Tally extends Occurrences {
   /** Most frequent first. Entries without an error are in none. */
   readonly groups: readonly ErrorGroup[]
+  /** One for each entry, if they were asked for and there are at most `digestsMax`. */
+  readonly digests?: readonly string[] | undefined
 }
 
 export interface SearchReport {
@@ -40,6 +42,9 @@ export interface SearchReport {
 
 /** The rarest groups beyond these are dropped. Their entries stay in the tally's `count`. */
 export const groupsMax = 2_000
+
+/** So many fit the body of one request. */
+export const digestsMax = 5_000
 
 export function addCounts(a: Occurrences, b: Occurrences): Occurrences {
   const times = [a.firstMs, a.lastMs, b.firstMs, b.lastMs].filter((atMs) => atMs !== undefined)
@@ -66,6 +71,9 @@ export function addReports(earlier: SearchReport, later: SearchReport): SearchRe
   const tally = combine(earlier.tally, later.tally, (a, b) => ({
     ...addCounts(a, b),
     groups: mergeGroups([...a.groups, ...b.groups]),
+    ...(a.digests &&
+      b.digests &&
+      a.count + b.count <= digestsMax && { digests: [...a.digests, ...b.digests] }),
   }))
   return { ...(progress && { progress }), ...(tally && { tally }) }
 }

@@ -1,6 +1,7 @@
 /**
  * Serves one list request for any kind of work. It applies the filters that stores lack, and counts entries on request.
  */
+import { crc32c } from '../../../../core/protocols/hosts/wal/checksum.ts'
 import type { Clock } from '../../../../core/runtime/clock.ts'
 import { textMatcher } from '../../../../core/runtime/text/text-match.ts'
 import type { WorkEntry, WorkFilter, WorkPage, WorkQuery, WorkSource } from '../types.ts'
@@ -19,11 +20,22 @@ export function startDeadline(clock: Clock): () => boolean {
   return () => clock.monotonicMs() >= endMs
 }
 
-/** The test for `text` and `error` of a filter. */
-export function createMatcher({ text, error }: WorkFilter): (entry: WorkEntry) => boolean {
+export const digestText = (text: string): string =>
+  crc32c(new TextEncoder().encode(text)).toString(36)
+
+/** Stands for an entry in its present revision. */
+export const digestOf = ({ id, revision }: WorkEntry): string => digestText(`${revision} ${id}`)
+
+/** The test for `text`, `tags` and `error` of a filter. */
+export function createMatcher({
+  text,
+  tags = {},
+  error,
+}: WorkFilter): (entry: WorkEntry) => boolean {
   const contains = text === undefined ? () => true : textMatcher(text)
   return (entry) =>
     [entry.id, entry.summary ?? '', entry.error ?? ''].some(contains) &&
+    Object.entries(tags).every(([name, value]) => entry.tags?.[name] === value) &&
     (error === undefined || errorPattern(entry) === error)
 }
 
@@ -33,14 +45,16 @@ export async function searchPage(
   query: WorkQuery,
   clock: Clock,
 ): Promise<WorkPage> {
-  const { text, error, tally } = query
+  const { text, tags, error, tally } = query
   const request = tally === undefined ? query : { ...query, limit: groupsMax, hasPreviews: false }
-  const isDirect = source.isSearchable || (text ?? error ?? tally) === undefined
+  const isDirect = source.isSearchable || (text ?? tags ?? error ?? tally) === undefined
   const page = await (isDirect
     ? source.list(name, request)
     : listFiltered(source, name, request, clock))
   if (tally === undefined) return page
-  return { ...page, entries: [], tally: countEntries(page.entries, tally === 'errors') }
+  const counts = countEntries(page.entries, tally === 'errors')
+  const digests = query.hasDigests && { digests: page.entries.map(digestOf) }
+  return { ...page, entries: [], tally: { ...counts, ...digests } }
 }
 
 /** Returns whole pages of the source, so it can return more than `limit`. */
@@ -52,7 +66,9 @@ async function listFiltered(
 ): Promise<WorkPage> {
   const [isLate, isWanted] = [startDeadline(clock), createMatcher(query)]
   const entries: WorkEntry[] = []
-  let [next, read] = [query.after, 0]
+  let next = query.after
+  let read = 0
+  let isPartial = false
   for (let pages = 0; pages < pagesMax && entries.length < query.limit; pages += 1) {
     // The first page is small, in case that most entries match.
     const limit = pages === 0 ? Math.min(query.limit, pageSize) : pageSize
@@ -60,9 +76,10 @@ async function listFiltered(
     entries.push(...page.entries.filter(isWanted))
     read += page.entries.length
     next = page.next
+    isPartial ||= page.isPartial === true
     if (next === undefined || isLate()) break
   }
-  return { entries, next, progress: { read, unsearched: 0 } }
+  return { entries, next, progress: { read, unsearched: 0 }, ...(isPartial && { isPartial }) }
 }
 
 function countEntries(entries: readonly WorkEntry[], hasGroups: boolean): Tally {

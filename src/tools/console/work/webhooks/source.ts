@@ -2,7 +2,6 @@
  * Outgoing webhooks, as they are stored. The path of a URL is often the receiver's secret, so only operators see it.
  */
 
-import { requireOneOf } from '../../../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore } from '../../../../core/ports/record-store.ts'
 import type { WatchedFamily } from '../../../../core/primitives/decision/attention/attention.ts'
@@ -13,14 +12,30 @@ import type { Decision } from '../../../../core/primitives/decision/types.ts'
 import { discardEndedWebhook } from '../../../../features/messaging/webhook/discard.ts'
 import type { WebhookState } from '../../../../features/messaging/webhook/schedule.ts'
 import { type WebhookEnd, webhookListing } from '../../../../features/messaging/webhook/worker.ts'
-import { applyEach, applyInBatches } from '../batches.ts'
-import { withAttention } from '../decisions/attention.ts'
+import { type DecisionSource, withAttention } from '../decisions/attention.ts'
 import { parseKey } from '../decisions/entries.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { tryParseDecision } from '../decisions/scan.ts'
 import { emptySource } from '../empty-source.ts'
+import {
+  applied,
+  changed,
+  gone,
+  isAsShown,
+  notAllowed,
+  requested,
+  skipped,
+  type Verdict,
+} from '../results.ts'
 import { findStore } from '../stores.ts'
-import type { WorkAction, WorkDetail, WorkEntry, WorkSource, WorkStatus } from '../types.ts'
+import type {
+  Selected,
+  WorkAction,
+  WorkDetail,
+  WorkEntry,
+  WorkSource,
+  WorkStatus,
+} from '../types.ts'
 import { toWorkValue } from '../values.ts'
 
 type StoredWebhook = Decision<WebhookState, WebhookEnd>
@@ -53,6 +68,8 @@ function toEntry(stored: StoredWebhook): WorkEntry {
     kind: 'webhook',
     ...parseKey(stored.key),
     status,
+    revision: `${status}@${Math.floor(atMs)}`,
+    flags: stored.requests.length > 0 ? ['retry-requested'] : [],
     atMs,
     attempts,
     summary: `to ${new URL(to).host}`,
@@ -120,7 +137,7 @@ export async function openWebhookSource(node: HoldfastNode): Promise<WorkSource>
   return withAttention(createSource(node, records), { node, records, families: [watched], toEntry })
 }
 
-function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
+function createSource(node: HoldfastNode, records: RecordStore): DecisionSource {
   const store = decisions(node.runtime, records)
   const lists = createDecisionLists(node, records, [{ prefix, listingOf: webhookListing }])
   const keyOf = (name: string, id: string): string | undefined =>
@@ -128,33 +145,39 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
       ? undefined
       : `${prefix}${name}/${id}`
 
-  async function apply(key: string | undefined, action: WorkAction): Promise<boolean> {
+  async function apply(name: string, selected: Selected, action: WorkAction): Promise<Verdict> {
+    const key = keyOf(name, selected.id)
     const record = key === undefined ? undefined : await records.get(decisionSpace, key)
     const webhook = record && tryParseDecision(record)
-    if (record === undefined || webhook === undefined || !allowedActions(webhook).includes(action))
-      return false
+    if (key === undefined || record === undefined || webhook === undefined) return gone
+    const entry = toEntry(webhook)
+    if (!isAsShown(selected, entry)) return changed(entry.status)
+    if (webhook.requests.length > 0) return skipped('an attempt was requested before')
+    if (webhook.owner !== undefined) return skipped('it is being sent')
+    if (!allowedActions(webhook).includes(action)) return notAllowed(entry.status)
     if (action === 'discard' && webhook.outcome === 'delivered')
-      return discardEndedWebhook({ runtime: node.runtime, records }, record.key)
+      return (await discardEndedWebhook({ runtime: node.runtime, records }, key))
+        ? applied
+        : changed()
     if (action === 'discard') {
-      const deletion = {
-        space: decisionSpace,
-        key: record.key,
-        expected: record.version,
-        expiresInMs: 0,
-      }
-      return (await records.put(deletion)) !== undefined
+      const deletion = { space: decisionSpace, key, expected: record.version, expiresInMs: 0 }
+      return (await records.put(deletion)) === undefined ? changed() : applied
     }
     // Any request makes it due. Only a redrive also restarts its time limit.
-    const id = action === 'retry' ? redriveRequest : action
-    return (await store.request(record.key, { id, body: null })) === 'stored'
+    const request = { id: action === 'retry' ? redriveRequest : action, body: null }
+    if ((await store.request(key, request, webhook.epoch)) !== 'stored') return changed()
+    return requested('a process that defines it has yet to send it')
   }
 
-  const source: WorkSource = {
+  return {
     statuses,
+    subject: 'a webhook',
+    actions: ['retry', 'discard', 'run-now'],
+    apply,
     names: () => lists.names(statuses),
     async list(name, query) {
-      const { found, next } = await lists.list(name, query)
-      return { entries: found.map(toEntry), next }
+      const { found, ...page } = await lists.list(name, query)
+      return { ...page, entries: found.map(toEntry) }
     },
     find: async (id) => (await lists.find(id)).map(toEntry),
     async show(name, id) {
@@ -163,13 +186,5 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
         key === undefined ? undefined : await store.find<WebhookState, WebhookEnd>(key)
       return webhook && toDetail(webhook)
     },
-    async act(name, action, target) {
-      requireOneOf('action on a webhook', action, ['retry', 'discard', 'run-now'])
-      return applyInBatches(target, {
-        list: (query) => source.list(name, query),
-        apply: (ids) => applyEach(ids, (id) => apply(keyOf(name, id), action)),
-      })
-    },
   }
-  return source
 }

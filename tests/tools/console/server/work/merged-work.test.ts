@@ -123,7 +123,7 @@ it('acts once in each store, and merges the action logs', async () => {
   expect(await work.act({ ...cancel, ids: ['s1', 'o1'] })).toEqual({ applied: 2, skipped: 0 })
   const filter = { status: 'waiting' }
   expect(await work.act({ ...cancel, filter })).toEqual({ applied: 3, skipped: 0 })
-  expect(await work.act({ ...cancel, ids: ['absent'] })).toEqual({ applied: 0, skipped: 1 })
+  expect(await work.act({ ...cancel, ids: ['absent'] })).toMatchObject({ applied: 0, skipped: 1 })
   expect(acted).toEqual(['web', 'order', 'web', 'order', 'web'])
   const first = await work.log.list({ limit: 3 })
   const rest = await work.log.list({ limit: 3, after: first.next })

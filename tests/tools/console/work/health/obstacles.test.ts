@@ -64,7 +64,7 @@ test('says that a late schedule waits for its last run', async ({ node }) => {
   await digests.set('a', { everyMs: 10_000 })
   const note = async () => (await createScheduleSource(node).show('digest', 'a')).notes[0]
   await pass(node, 75_000)
-  expect(await note()).toMatch(/no process runs it\./)
+  expect(await note()).toMatch(/no process has begun it/)
   await node.start()
   await pass(node, 75_000)
   expect(await note()).toMatch(/its last run is still waiting/)

@@ -35,7 +35,7 @@ test('a bulk cancel of waiting work leaves what has started since it was read', 
   for (const kind of ['job', 'workflow'] as const)
     expect(
       await applyAction({ node, kind, name: kind, action: 'cancel', target }, read[kind]),
-    ).toBe(0)
+    ).toMatchObject({ applied: 0, reasons: [{ text: expect.stringMatching(/is now running/) }] })
 })
 
 test('checks an edited input against the schema, and keeps it out of the log', async ({ node }) => {

@@ -55,7 +55,7 @@ test('shows and retries a failed job from a node without its definition', async 
 
   isBroken = false
   const acted = await work.act({ ...ofExport, action: 'retry', ids: ['a', 'absent'] }, 'ops')
-  expect(acted).toEqual({ applied: 1, skipped: 1 })
+  expect(acted).toMatchObject({ applied: 1, skipped: 1, reasons: [{ id: 'absent' }] })
   await exporting.wait('a')
   expect((await work.show('job', 'export', 'a')).values.slice(0, 2)).toEqual([
     { label: 'Input', value: { json: { month: 'May' } } },

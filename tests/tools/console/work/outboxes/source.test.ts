@@ -46,7 +46,7 @@ it(
         values: [{ value: { json: { id: 'again' } } }, {}],
       })
 
-      expect(await source.act('mail', 'discard', { ids: ['junk', 'old'] })).toEqual({
+      expect(await source.act('mail', 'discard', { ids: ['junk', 'old'] })).toMatchObject({
         applied: 1,
         skipped: 1,
       })

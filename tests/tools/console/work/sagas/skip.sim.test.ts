@@ -25,7 +25,10 @@ it(
   withNode(async ({ node }) => {
     const { book, source } = await park(node)
     const detail = await source.show('book', 'a')
-    expect(detail).toMatchObject({ summary: 'at participant seat', parkedStep: 'seat' })
+    expect(detail).toMatchObject({
+      summary: 'decision: rolled-back, at participant seat',
+      parkedStep: 'seat',
+    })
     expect(detail?.facts).toContainEqual({ label: 'Decision', text: 'rolled-back' })
     await book.force('a', 'by hand')
     await book.wait('a')
@@ -58,6 +61,8 @@ it(
       .begin(1, { id: 'a' })
     await sleep(node.runtime.timers, 10_000)
     const source = await openSagaSource(node)
-    expect(await source.show('ship', 'a')).toMatchObject({ summary: 'at step box/0' })
+    expect(await source.show('ship', 'a')).toMatchObject({
+      summary: 'decision: committed, at step box/0',
+    })
   }),
 )

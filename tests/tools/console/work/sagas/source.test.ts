@@ -185,7 +185,7 @@ it(
       status: 'failed',
       attemptList: [{ attempt: 1 }, { attempt: 2 }],
     })
-    expect(await source.act('order', 'cancel', { ids: ['good', 'unknown'] })).toEqual({
+    expect(await source.act('order', 'cancel', { ids: ['good', 'unknown'] })).toMatchObject({
       applied: 0,
       skipped: 2,
     })

@@ -45,7 +45,7 @@ it(
       ]).toEqual([false, true])
 
       status = 204
-      expect(await source.act('shipped', 'discard', { ids: ['junk', 'waits'] })).toEqual({
+      expect(await source.act('shipped', 'discard', { ids: ['junk', 'waits'] })).toMatchObject({
         applied: 1,
         skipped: 1,
       })
