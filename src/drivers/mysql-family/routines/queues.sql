@@ -458,11 +458,12 @@ begin
 
   begin
     declare silent_id bigint;
-    declare silent_is_over boolean default false;
+    declare silent_is_over, has_lock boolean default false;
+    -- A locking scan would also lock the index entry of the first live consumer, and deadlock with its heartbeat.
     declare silent_cursor cursor for
       select id
       from holdfast_queue_consumer
-      where queue = in_queue and alive_until < t and id <> in_me for update skip locked;
+      where queue = in_queue and alive_until < t and id <> in_me;
     open silent_cursor;
     silent_loop: loop
       begin
@@ -470,6 +471,10 @@ begin
         fetch silent_cursor into silent_id;
       end;
       if silent_is_over then leave silent_loop; end if;
+      select count(*) into has_lock
+        from holdfast_queue_consumer force index (primary)
+        where id = silent_id and alive_until < t for update skip locked;
+      if not has_lock then iterate silent_loop; end if;
       set unread = 0;
       while unread = 0 and in_bytes > 0 and reclaimed < 100000 do
         set page_size = least(100000 - reclaimed, 100), unread = page_size;
