@@ -93,7 +93,7 @@ export function mysqlQueues(
     async isFull({ id, name }) {
       const [row] = await connection.query<{ most: number }>(lengthStatement, [id, name])
       if (row === undefined) return false // `publish` finds that the queue is gone
-      const rows = await connection.query(isFullStatement, [id, String(row.most - 1)])
+      const rows = await connection.query(isFullStatement, [id, id, String(row.most - 1)])
       return rows.length > 0
     },
     split: splitIntoPackets,

@@ -6,8 +6,10 @@ import { nowUs } from '../sql.ts'
 
 export const lengthStatement =
   'select length_max as most from holdfast_queue where id = ? and name = ?'
-export const isFullStatement = `select 1 as found from holdfast_queue_message m where m.queue = ? and m.state in ('r', 'b')
-  limit 1 offset ?`
+const rowsInState = (state: string): string =>
+  `select 1 as found from holdfast_queue_message force index (holdfast_queue_ready) where queue = ? and state = '${state}'`
+/** Two lookups, because stale statistics make MySQL scan the whole index for a list of states. */
+export const isFullStatement: string = `${rowsInState('r')} union all ${rowsInState('b')} limit 1 offset ?`
 
 const countInState = (state: string): string =>
   `(select count(*) from holdfast_queue_message where queue = q.id and state = '${state}')`
@@ -42,7 +44,7 @@ export const queuePoll: Poll = {
   answer: `${hasRow("holdfast_queue_message force index (holdfast_queue_ready) where queue = k.wanted and state = 'r'")}
       and not (${hasRow("holdfast_queue_key where queue = k.wanted and name = ''")})
     or (select since from holdfast_queue_message force index (holdfast_queue_due)
-      where queue = k.wanted and state = 'l' order by since limit 1) <= ${nowUs}
+      where queue = k.wanted and state = 'l' order by queue, state, since limit 1) <= ${nowUs}
     or ${hasRow(`holdfast_queue_consumer where queue = k.wanted and alive_until < ${nowUs}`)}`,
 }
 

@@ -219,7 +219,9 @@ begin
         end if;
       elseif one_o = 'while-waiting' then
         set is_new = not exists (
-          select 1 from holdfast_queue_message where queue = in_queue and id = one_i and state in ('r', 'l', 'b')
+          select 1
+          from holdfast_queue_message force index (holdfast_queue_id)
+          where queue = in_queue and id = one_i and state in ('r', 'l', 'b')
         );
       end if;
 
@@ -338,7 +340,7 @@ begin
   declare next_row bigint;
 
   select min(row_id) into next_row
-    from holdfast_queue_message
+    from holdfast_queue_message force index (holdfast_queue_lane)
     where queue = in_queue and lane = in_lane and state = 'b';
   if next_row is null then
     delete from holdfast_queue_key where queue = in_queue and name = in_lane;
@@ -484,7 +486,7 @@ begin
           declare one_is_over boolean default false;
           declare one_cursor cursor for
             select row_id, 200 + length(body) + coalesce(length(headers), 0) + coalesce(length(reason), 0) as bytes
-            from holdfast_queue_message
+            from holdfast_queue_message force index (holdfast_queue_in_flight)
             where consumer = silent_id and state = 'f' limit page_size;
           open one_cursor;
           one_loop: loop
@@ -580,7 +582,7 @@ begin
     -- An expired consumer may go on only if it has lost no message.
     if its_expiry < t then
       select if(count(*) < in_held, null, me) into me
-        from holdfast_queue_message
+        from holdfast_queue_message force index (holdfast_queue_in_flight)
         where consumer = in_me and state = 'f';
     end if;
   end if;
@@ -592,22 +594,25 @@ begin
         where queue = in_queue and alive_until < t and id <> me limit 1
       )
       or (
-        select 1
+        select since
         from holdfast_queue_message force index (holdfast_queue_due)
-        where queue = in_queue and state = 'l' and since <= t limit 1
-      )
+        where queue = in_queue and state = 'l'
+        order by queue, state, since limit 1
+      ) <= t
       into is_due;
     if is_due then call holdfast_queue_tick(in_queue, me, in_bytes); end if;
     if in_known is not null then
       -- The reply to an earlier call may have been lost with the messages that it claimed.
-      select count(*) into had from holdfast_queue_message where consumer = me and state = 'f';
+      select count(*) into had
+        from holdfast_queue_message force index (holdfast_queue_in_flight)
+        where consumer = me and state = 'f';
       if had > in_held then
         begin
           declare one_row_id bigint;
           declare one_is_over boolean default false;
           declare one_cursor cursor for
             select row_id
-            from holdfast_queue_message
+            from holdfast_queue_message force index (holdfast_queue_in_flight)
             where consumer = me and state = 'f'
               and row_id not in (select i from json_table(in_known, '$[*]' columns (i bigint path '$')) as k);
           open one_cursor;
@@ -669,7 +674,9 @@ begin
   commit;
   select me is not null as alive,
     (taken >= in_take or room <= 0)
-      and exists (select 1 from holdfast_queue_message where queue = in_queue and state = 'r') as more;
+      and exists (
+        select 1 from holdfast_queue_message force index (holdfast_queue_ready) where queue = in_queue and state = 'r'
+      ) as more;
   if taken > 0 then
     select cast(row_id as char) as row_id, id, lane, headers, body, published_ms, attempts
       from holdfast_queue_message force index (holdfast_queue_in_flight)
@@ -689,7 +696,7 @@ begin
   set transaction isolation level read committed;
   start transaction;
   select id into me from holdfast_queue_consumer where id = in_me for update;
-  update holdfast_queue_message
+  update holdfast_queue_message force index (holdfast_queue_in_flight)
     set state = 'r',
       consumer = null,
       attempts = attempts - 1,

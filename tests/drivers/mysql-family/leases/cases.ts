@@ -1,9 +1,10 @@
-/** What the conformance cases leave open on MySQL and MariaDB: batches, polls and sweeps. Rate limits share the server. */
+/** What the conformance cases leave open on MySQL and MariaDB: batches, polls and sweeps. Rate limits and queues share the server. */
 
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createPool, type Pool } from 'mysql2/promise'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { queue } from '../../../../src/api/messaging.ts'
 import {
   type EngineServer,
   engineSuiteWith,
@@ -14,6 +15,7 @@ import { procedureName } from '../../../../src/drivers/mysql-family/schema.ts'
 import { nowUs } from '../../../../src/drivers/mysql-family/sql.ts'
 import { holdfast } from '../../../../src/node/holdfast.ts'
 import { driverOn } from '../conformance.ts'
+import { statusOf } from '../jobs.ts'
 
 const request = (name: string, more = {}) => ({
   name,
@@ -199,6 +201,25 @@ export function leaseCases(engine: 'mariadb' | 'mysql'): void {
       const limit = { key: 'counted', algorithm: 'bucket', count: 99, burst: 99, everyMs: 60_000 }
       await Promise.all(leases.map(() => rates.take([{ ...limit, cost: 1 }])))
       expect((await countWrites()) - before).toBeLessThan(25)
+    })
+
+    test('a queue reads none of its delayed messages, even with stale statistics', async () => {
+      const { node } = await open()
+      await sql('alter table holdfast_queue_message stats_auto_recalc = 0')
+      await sql('analyze table holdfast_queue_message')
+      const mail = queue<number>(node, 'mail')
+      const handled: number[] = []
+      const later = Array.from({ length: 1_000 }, () => ({ payload: 0, delayMs: 3_600_000 }))
+      await node.start()
+      for (let page = 0; page < 4; page += 1) await mail.sendAll(later)
+      await sql('flush tables holdfast_queue_message')
+      const countReads = () => statusOf(admin, 'global', 'Handler_read_next')
+      const before = await countReads()
+      mail.consume((payload) => void handled.push(payload), { concurrency: 1 })
+      await mail.sendAll([1, 2, 3].map((payload) => ({ payload })))
+      await expect.poll(() => handled, patient).toEqual([1, 2, 3])
+      await sleep(200) // for some idle polls
+      expect((await countReads()) - before).toBeLessThan(4_000)
     })
 
     test('a row that another transaction holds delays only its own name', async () => {
