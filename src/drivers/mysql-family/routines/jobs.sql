@@ -2853,7 +2853,8 @@ begin
   declare one_maintains, one_pins, one_counted_max, one_take_max, reserved int;
   declare one_n, applied_count, taken int default 0;
   declare one_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin;
-  declare one_lease, one_after_group, first_group, last_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
+  declare one_lease, one_after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
+  declare first_group, last_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
   declare one_rate, one_shares, seqs_json longtext character set utf8mb4 collate utf8mb4_0900_bin;
   declare one_paused, one_has_waiting, is_due, is_cut, has_more_due, is_truncated, has_name boolean;
   declare has_more_orphans, is_committed boolean default false;

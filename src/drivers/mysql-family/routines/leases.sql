@@ -217,7 +217,9 @@ begin
       select *
       from json_table(
         in_steps,
-        '$[*]' columns (n for ordinality, name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name')
+        '$[*]' columns (
+          n for ordinality, name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name'
+        )
       ) as given
       where in_plain >> (n - 1) & 1 limit 64
     ) as s
@@ -256,7 +258,9 @@ begin
       select s.name, out_token
       from json_table(
         in_steps,
-        '$[*]' columns (n for ordinality, name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name')
+        '$[*]' columns (
+          n for ordinality, name varchar(620) character set utf8mb4 collate utf8mb4_0900_bin path '$.name'
+        )
       ) as s
       where granted >> (s.n - 1) & 1
       on duplicate key update token = out_token;
