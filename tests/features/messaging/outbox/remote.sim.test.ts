@@ -227,7 +227,7 @@ it.each<Kind>(['commit marker', 'checkBack'])(
       const source = await openHalfMessageSource(node)
       expect(await source.names()).toMatchObject([{ name: 'rewards', counts: { rejected: 2 } }])
       expect(await source.find('a')).toMatchObject([{ id: 'a', status: 'rejected' }])
-      expect(await source.act('rewards', 'discard', { ids: ['a', 'c'] })).toEqual({
+      expect(await source.act('rewards', 'discard', { ids: ['a', 'c'] })).toMatchObject({
         applied: 1,
         skipped: 1,
       })

@@ -1,8 +1,5 @@
 import { expect, it } from 'vitest'
-import { refuse } from '../../../../src/core/errors/errors.ts'
-import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { configuration } from '../../../../src/features/coordination/configuration/configuration.ts'
-import { topic } from '../../../../src/features/messaging/topic/topic.ts'
 import { type NodeFixture, withNode } from '../../../../src/testing/with-node.ts'
 import { inspectable } from '../../../../src/tools/console/peers/inspectable.ts'
 
@@ -72,24 +69,5 @@ it(
     await replace(20)
     await expect(replace(21)).rejects.toMatchObject({ code: 'refused' })
     expect(vat.current()).toBe(20)
-  }),
-)
-
-it(
-  "DL-3: a redriven letter of a topic's group reaches its handler",
-  withNode(async (fixture) => {
-    await using node = await peer(fixture, 'order')
-    const events = topic(node, 'events')
-    let calls = 0
-    events
-      .group('billing')
-      .consume(() => (++calls === 1 ? refuse('closed') : undefined), { concurrency: 1 })
-    await events.send(1)
-    await sleep(node.runtime.timers, 3_000)
-    const name = 'events.billing.dead'
-    const retry = { kind: 'message', name, action: 'retry', filter: { status: 'dead' } }
-    await node.ask('order', 'work/call', { method: 'act', args: [retry] })
-    await sleep(node.runtime.timers, 3_000)
-    expect(calls).toBe(2)
   }),
 )

@@ -82,3 +82,40 @@ test(
   },
   { secrets: ['unencrypted', present] },
 )
+
+test('says why runs were skipped', async ({ node }) => {
+  const order = workflow(node, 'order', {}, async (isOpen, flow) => {
+    await flow.step('charge', () => {}, { pivot: true })
+    if (isOpen) await flow.waitForSignal('shipped')
+  })
+  await node.start()
+  await order.begin(true, { id: 'open' })
+  await order.run(false, { id: 'done' })
+  await sleep(node.runtime.timers, 1_000)
+  const act = (action, status) =>
+    workOf(node).act({ kind: 'workflow', name: 'order', action, filter: { status } })
+  expect((await act('cancel', 'running')).reasons).toMatchObject([{ text: 'it is past its pivot' }])
+  await order.pause()
+  expect((await act('run-again', 'completed')).reasons).toMatchObject([{ text: 'order is paused' }])
+  expect((await act('run-again', 'completed')).reasons[0].text).toContain('run again before')
+})
+
+test('keeps a job that is retried and fails again between the check and the discard', async ({
+  node,
+}) => {
+  const exporting = job(node, 'export')
+  exporting.consume(() => Promise.reject(new Error('down')), { attemptsMax: 1 })
+  await node.start()
+  await exporting.run(1, { id: 'a' })
+  const read = await (await node.port('jobs')).get('export', ['a'])
+  await exporting.retry('a')
+  await exporting.wait('a')
+  const request = {
+    node,
+    kind: 'job',
+    name: 'export',
+    action: 'discard',
+    target: { revisions: [] },
+  }
+  expect(await applyAction(request, read)).toMatchObject({ applied: 0, skipped: 1 })
+})

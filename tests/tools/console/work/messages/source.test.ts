@@ -104,7 +104,7 @@ it(
 )
 
 it(
-  "a retried dead letter of a topic's group reaches the handler",
+  "DL-3: a retried dead letter of a topic's group reaches the handler",
   withNode(
     async ({ node, another }) => {
       let calls = 0

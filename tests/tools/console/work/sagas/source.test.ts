@@ -138,9 +138,16 @@ it(
     expect(await source.names()).toMatchObject([
       { counts: { parked: 1 }, facts: [{ text: '1,000 records read so far' }] },
     ])
+    expect((await source.list('order', { status, limit: 1 })).isPartial).toBe(true)
     letGo()
-    await sleep(timers, 1_000)
-    expect(await idsOf(source, { status })).toEqual(['r5', 'r4', 'r3', 'r2', 'r1', 'r1-old'])
+    expect(await idsOf(source, { status, isExhaustive: true })).toEqual([
+      'r5',
+      'r4',
+      'r3',
+      'r2',
+      'r1',
+      'r1-old',
+    ])
 
     // An operator's decision writes no index entry.
     await source.act('order', 'force', { ids: ['parked'], reason: 'by hand' })
@@ -260,5 +267,59 @@ it(
     for (const space of [decisionSpace, 'saga-input', 'commit-result'])
       for (const { value } of await records.list(space, { limit: 1_000 }))
         expect(value).not.toContain(secret)
+  }),
+)
+
+it(
+  'stores no request if the transaction changes between the check and the write',
+  withNode(async ({ node, another }) => {
+    const order = orders(node)
+    await order.begin('stuck', { id: 'p' })
+    await sleep(node.runtime.timers, 1_000)
+    const operator = another()
+    const source = await openSagaSource(operator)
+    const { revision } = await source.show('order', 'p')
+    const records = await operator.port('records')
+    const { put } = records
+    records.put = async (write) => {
+      records.put = put
+      // Another operator retries it, and it is parked again.
+      await order.retry('p')
+      await sleep(node.runtime.timers, 10_000)
+      return put(write)
+    }
+    const target = { ids: ['p'], revisions: [revision], reason: 'by hand' }
+    expect(await source.act('order', 'force', target)).toMatchObject({ applied: 0, skipped: 1 })
+    expect((await order.find('p'))?.status).toBe('parked')
+    await operator.stop()
+  }),
+)
+
+it(
+  'finds transactions by a tag, keeps a parked one in the index, and writes no index without tags',
+  withNode(async ({ node }) => {
+    const order = orders(node)
+    const records = await node.port('records')
+    await order.run('good', { id: 'plain' })
+    expect(await records.list('transaction-tags', { limit: 1 })).toEqual([])
+    const tags = { order: '7' }
+    await order.run('declined', { id: 'first', tags })
+    await order.run('good', { id: 'second', tags: { customer: '7' } })
+    await order.begin('stuck', { id: 'third', tags })
+    await expect(order.begin('good', { tags: { order: '' } })).rejects.toThrow('tags of saga')
+    await sleep(node.runtime.timers, 1_000)
+    const source = await openSagaSource(node)
+    const find = async (text: string) => (await source.find(text)).map(({ id }) => id)
+    expect([await find('7'), await find('order=7')]).toEqual([
+      ['first', 'second', 'third'],
+      ['first', 'third'],
+    ])
+    await source.act('order', 'discard', { ids: ['first'] })
+    expect(await find('order=7')).toEqual(['third'])
+    const entries = await records.list('transaction-tags', { limit: 9 })
+    const days = entries.map(
+      ({ value }) => (Number(value) - node.runtime.clock.wallMs()) / 86_400_000,
+    )
+    expect(days.filter((count) => count > 365)).toHaveLength(1)
   }),
 )

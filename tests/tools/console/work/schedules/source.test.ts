@@ -79,3 +79,35 @@ test('shows the last runs of schedule(), and the stack of the latest failure', a
   expect(attemptList.filter(({ stack }) => stack)).toEqual([attemptList[9]])
   expect(attemptList[9].stack).toMatch(/^Error: disk full\n +at /)
 })
+
+it(
+  'acts only on the schedules that were counted, and marks one that is failing and overdue',
+  withNode(
+    async ({ node, another }) => {
+      const reporting = job(node, 'report')
+      reporting.consume(() => Promise.reject(new Error('down')), { attemptsMax: 1 })
+      const reports = schedules(node, 'reports', { to: reporting })
+      await node.start()
+      await reports.set('b', { everyMs: 60_000 })
+      await sleep(node.runtime.timers, 65_000)
+      await using operator = another()
+      const work = createStoredWork(operator, {
+        schedule: async (one) => createScheduleSource(one),
+      })
+      const filter = { status: 'failing' }
+      const query = { ...filter, limit: 1, tally: 'count', hasDigests: true } as const
+      const { tally } = await work.list('schedule', 'reports', query)
+      await reports.set('a', { everyMs: 60_000 })
+      await sleep(node.runtime.timers, 65_000)
+      await node.stop()
+      const confirmed = { filter, countMax: tally.count, digests: tally.digests }
+      await work.act({ kind: 'schedule', name: 'reports', action: 'discard', ...confirmed })
+      await sleep(operator.runtime.timers, 180_000)
+      const { entries } = await work.list('schedule', 'reports', { ...filter, limit: 9 })
+      expect(entries).toMatchObject([{ id: 'a', flags: ['overdue'] }])
+      const { facts } = await work.show('schedule', 'reports', 'a')
+      expect(facts.map(({ label }) => label)).not.toContain('Next run')
+    },
+    { observe: [] },
+  ),
+)
