@@ -201,11 +201,11 @@ function workloadsOf(node, plain, value, bytes) {
 
 const slices = 8
 
-/** The first slices pay for compilation, so the cheapest counts. */
-async function cheapest(call, keys) {
+/** The first slices pay for compilation, and one in which a process of the server ends looks too cheap. */
+async function typicalCost(call, keys) {
   const all = []
   for (let slice = 0; slice < slices; slice += 1) all.push(await measure(call, keys))
-  return all.sort((one, other) => one.total - other.total)[0]
+  return all.sort((one, other) => one.total - other.total)[2]
 }
 
 async function measure(call, keys) {
@@ -230,8 +230,8 @@ async function compare(title, workload, plain, keys, value) {
     await workload.prepare?.(key)
     await plain.write(`${key}`, JSON.stringify(value))
   }
-  const ours = await cheapest(workload.ours, keys)
-  const floor = await cheapest(workload.plain, keys)
+  const ours = await typicalCost(workload.ours, keys)
+  const floor = await typicalCost(workload.plain, keys)
   const figures = [ours.total, ours.client, floor.total].map((us) => us.toFixed(0).padStart(7))
   console.log(title.padEnd(56), ...figures, (ours.total / floor.total).toFixed(2).padStart(7))
 }
