@@ -101,7 +101,7 @@ async function runSteps(
   const { clock } = runtime
   if (ownership.outcome !== undefined)
     return settle(execution, ownership, ownership.state, ownership.outcome.outcome)
-  const input = await execution.inputs.load(ownership.key, ownership.state)
+  const input = await execution.inputs.load(ownership.key, ownership.state, isNew)
   if (!isNew) requireReadableValues(plan, ownership.state, input)
   let state = isNew ? ownership.state : resumeAfterTakeover(plan, ownership.state, clock.wallMs())
   let move: Move & { index: number } = { kind: 'run', index: 0 }

@@ -20,6 +20,8 @@ import type { StoredSaga } from './view.ts'
 const inlineLengthMax = 4_096
 export const inputLengthMax = 262_144
 export const inputSpace = 'saga-input'
+/** How many inputs a process remembers, so that it need not read back what it has written. Their texts take at most 32 MB. */
+const rememberedMax = 64
 
 export interface SagaInputStore {
   /**
@@ -27,7 +29,8 @@ export interface SagaInputStore {
    * @throws {KeyReusedError} a large input of other content was kept under this key.
    */
   store(key: string, text: string): Promise<Pick<SagaState, 'input' | 'inputLength'>>
-  load(key: string, state: SagaState): Promise<unknown>
+  /** @param isNew this process has just begun the saga, so the input that it has stored last under the key is the saga's. */
+  load(key: string, state: SagaState, isNew?: boolean): Promise<unknown>
   /** Lets it expire after the saga's `retainMs`, as the tombstone does. Safe to repeat. */
   expire(key: string, retainMs: number | undefined): Promise<void>
 }
@@ -38,13 +41,25 @@ export function createInputStore(
   retainMsDefault: number,
 ): SagaInputStore {
   const space = inputSpace
+  /** The text is dropped when the saga starts to run. The version may be outdated, which its next write tells. */
+  const remembered = new Map<string, { readonly version: bigint; readonly text?: string }>()
+
+  async function create(key: string, text: string): Promise<boolean> {
+    remembered.delete(key)
+    const write = { space, key, expected: 'absent', value: text } as const
+    const version = await withStoreRetries(runtime, () => records.put(write))
+    if (version === undefined) return false
+    remembered.set(key, { version, text })
+    if (remembered.size > rememberedMax) remembered.delete(remembered.keys().next().value as string)
+    return true
+  }
+
   return {
     async store(key, text) {
       // As in 0.6, the JSON alone decides where the input is, so that a repeat finds it.
       const length = splitTypes(text).text.length
       if (length <= inlineLengthMax) return { input: embedText(text) }
-      const write = { space, key, expected: 'absent', value: text } as const
-      while ((await withStoreRetries(runtime, () => records.put(write))) === undefined) {
+      while (!(await create(key, text))) {
         const existing = await records.get(space, key)
         if (existing === undefined) continue
         if (!isSameEmbedded(embedText(existing.value), embedText(text))) {
@@ -58,8 +73,11 @@ export function createInputStore(
       }
       return { inputLength: text.length }
     },
-    async load(key, state) {
+    async load(key, state, isNew = false) {
       if (state.inputLength === undefined) return state.input
+      const written = remembered.get(key)
+      if (written) remembered.set(key, { version: written.version })
+      if (isNew && written?.text !== undefined) return embedText(written.text)
       const stored = await withStoreRetries(runtime, () => records.get(space, key))
       if (stored !== undefined) return embedText(stored.value)
       throw new CorruptDataError(
@@ -67,11 +85,13 @@ export function createInputStore(
       )
     },
     async expire(key, retainMs = retainMsDefault) {
+      let expected = remembered.get(key)?.version
+      remembered.delete(key)
       for (;;) {
-        const stored = await records.get(space, key)
-        if (stored === undefined) return
-        const expected = stored.version
+        expected ??= (await records.get(space, key))?.version
+        if (expected === undefined) return
         if (await records.put({ space, key, expected, expiresInMs: retainMs })) return
+        expected = undefined
       }
     },
   }
