@@ -27,12 +27,11 @@ import { createEntries } from './entries.ts'
 import { createEntryFormat, toStoredKey } from './format.ts'
 import { clearEntries, listEntries, withSignal } from './ranges.ts'
 import type { Store, StoreListOptions, StoreOptions, StoreWriteOptions } from './types.ts'
+import { sharedLengthMax, Updates } from './updates.ts'
 
 const keyLengthMax = 16_384
 /** A hundred years. An entry without a TTL gets this one, so that the engine's index of expiries finds all live entries. */
 const ttlMsMax = 3_155_760_000_000
-/** An engine may refuse a longer value, which must not fail a call that shares its request. */
-const sharedLengthMax = 16_384
 
 const storeNames = optionNames<StoreOptions<unknown>>({
   ttlMs: true,
@@ -127,6 +126,7 @@ function createStorePart(
   const entries = createEntries(node, name, lifecycle)
   const format = createEntryFormat(`a value of ${subject}`, settings)
   const context = { subject, entries, format, queues }
+  const updates = new Updates({ ...context, runtime, defaultTtlMs })
   const decode = (entry: VersionedEntry | undefined): unknown => entry && format.decode(entry.value)
   const read = (key: string) => queues.run(key, 'get', () => entries.get(key, false))
   const expire = (key: string, expected: string, expiresInMs: number): Promise<boolean> =>
@@ -172,10 +172,11 @@ function createStorePart(
     return queues.run(key, canShare ? expected : undefined, () => put(encoded))
   }
 
-  function modify(key: string, attempt: (entry: VersionedEntry | undefined) => Promise<unknown>) {
-    return queues.run(key, undefined, () =>
-      retryConflicts(runtime, subject, async () => attempt(await entries.get(key, true))),
-    )
+  async function take(key: string): Promise<unknown> {
+    const entry = await entries.get(key, true)
+    if (entry === undefined) return undefined
+    const old = await decode(entry)
+    return (await expire(key, entry.version, 0)) ? old : conflict
   }
 
   return {
@@ -198,26 +199,13 @@ function createStorePart(
     async update(userKey: string, change: (old: unknown) => unknown, options?: StoreWriteOptions) {
       const key = resolveKey(userKey)
       requireHandler('function of update', change)
-      const ttlMs = ttlOf(options)
-      return modify(key, async (entry) => {
-        const version = entry?.version
-        const pending = await format.beginUpdate(userKey, key, entry?.value)
-        const input = requireSynchronous(change(pending.value))
-        if (input === undefined)
-          return !version || (await expire(key, version, 0)) ? undefined : conflict
-        const { text: value, value: result } = await pending.write(input)
-        const expiresInMs = ttlMs ?? (version ? undefined : defaultTtlMs)
-        const expected = version ?? 'absent'
-        return (await entries.put({ key, expected, value, expiresInMs })) ? result : conflict
-      })
+      return await updates.run(key, { userKey, change, ttlMs: ttlOf(options) })
     },
     async take(userKey) {
       const key = resolveKey(userKey)
-      return modify(key, async (entry) => {
-        if (entry === undefined) return undefined
-        const old = await decode(entry)
-        return (await expire(key, entry.version, 0)) ? old : conflict
-      })
+      return await queues.run(key, undefined, () =>
+        retryConflicts(runtime, subject, () => take(key)),
+      )
     },
     async touch(userKey, options) {
       const key = resolveKey(userKey)
@@ -247,13 +235,4 @@ function createStorePart(
       await clears.run(prefix, 'clear', () => clearEntries(context, prefix))
     },
   }
-}
-
-/** Later calls on the key wait for `update`, so a function that awaited one of them would deadlock. */
-function requireSynchronous(result: unknown): unknown {
-  if (typeof (result as PromiseLike<unknown> | null)?.then !== 'function') return result
-  Promise.resolve(result).catch(() => {}) // the caller gets the error below
-  throw new InvalidArgumentError(
-    'the function of update returned a promise; expected a synchronous function. Await what it needs before the call',
-  )
 }

@@ -111,6 +111,38 @@ it(
   }),
 )
 
+it('updates of one key share a write, and each has its own result or error', () => {
+  let writes = 0
+  const wrap = (entries) => ({
+    ...entries,
+    put(space, write) {
+      writes += 1
+      return entries.put(space, write)
+    },
+  })
+  return withEntries(wrap, async (node, wait) => {
+    const s = store<number | string>(node, 's', { ttlMs: 60_000 })
+    const increment = (options?) => s.update('a', (count = 0) => Number(count) + 1, options)
+    expect(await times(50, () => increment())).toEqual(await times(50, (index) => index + 1))
+    expect(writes).toBe(2)
+    const calls = [
+      increment(),
+      increment({ ttlMs: 1_000 }),
+      s.update('a', () => JSON.parse('{')).catch(({ name }) => name),
+      outcome(s.update('a', () => 'x'.repeat(1_000_000))),
+      increment(),
+      s.update('a', () => undefined),
+      increment(),
+    ]
+    expect(await Promise.all(calls)).toEqual([51, 52, 'SyntaxError', 'invalid', 53, undefined, 1])
+    await Promise.all([increment(), increment({ ttlMs: 10_000 }), increment()])
+    await wait(5_000)
+    expect(await s.get('a')).toBe(4)
+    await wait(6_000)
+    expect(await s.get('a')).toBeUndefined()
+  })()
+})
+
 it('KV-2: gives the outcome of the whole call, and never repeats a write', () => {
   const faults = {}
   const lose = () => Promise.reject(new OutcomeUnknownError('no reply'))
