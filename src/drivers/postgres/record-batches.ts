@@ -16,7 +16,13 @@ import {
 } from '../shared/records/batched-records.ts'
 import type { PostgresConnection, PostgresStatements } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
-import { addStatement, getManyStatement, getStatement, putStatement } from './record-statements.ts'
+import {
+  addStatement,
+  getManyStatement,
+  getStatement,
+  putOneStatement,
+  putStatement,
+} from './record-statements.ts'
 
 /** A value for each array of a statement. */
 type Row = readonly (string | number | bigint | null)[]
@@ -51,7 +57,13 @@ export function postgresRecordBatches(
       timers,
       isLockTimeout,
       keyOf: recordId,
-      send: (writes, timeoutMs) => send(statements, putStatement, writes.map(writeRow), timeoutMs),
+      async send(writes, timeoutMs) {
+        const rows = writes.map(writeRow)
+        if (rows.length > 1) return send(statements, putStatement, rows, timeoutMs)
+        const values = [...rows.flat(), timeoutMs]
+        const [row] = await statements.query<{ answer: WriteReply }>(putOneStatement, values)
+        return [row?.answer ?? null]
+      },
     })
 
   return {

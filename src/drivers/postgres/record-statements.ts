@@ -49,6 +49,11 @@ export const putStatement: string = `select place::int as place,
     ) with ordinality as asked (space, key, expected, value, due, expires, wakes, place)
     order by space, key, place) as asked`
 
+/** As `putStatement`, for one write. A long value is not escaped, as it is in an array. */
+export const putOneStatement: string = `select holdfast_record_put(
+    ${withIndexScans(withLockTimeout('$1::text', '$8'))}, $2::text, $3::bigint, $4::text, $5::float8, $6::float8, $7::int = 1
+  )::text as answer`
+
 /**
  * `$2` is the limit and `$3` the hold time in ms. The query uses `now()` because a volatile clock cannot bound an index scan,
  * which would then read all later records. It is materialized because running the inner query twice would exceed the limit.

@@ -70,10 +70,14 @@ export function createStatementBuilder(
 function encodeArgument(value: PostgresArgument): unknown {
   if (typeof value === 'bigint') return String(value)
   if (!Array.isArray(value)) return value
-  const items = value.map((item) =>
-    item === null ? 'NULL' : `"${String(item).replaceAll(/["\\]/g, '\\$&')}"`,
-  )
+  const items = value.map((item) => (item === null ? 'NULL' : quoteItem(String(item))))
   return `{${items.join()}}`
+}
+
+/** Arrays escape quotes and backslashes as JSON does, and nothing else. The native encoder is much faster than a replacement. */
+function quoteItem(text: string): string {
+  const isLikeJson = !/[^ -\uffff]/.test(text) && text.isWellFormed()
+  return isLikeJson ? JSON.stringify(text) : `"${text.replaceAll(/["\\]/g, '\\$&')}"`
 }
 
 /** Not for the user's values, which `pg_stat_activity` and the server's log would show. */
