@@ -2,9 +2,9 @@
  * The features on the port `records`, through their public calls, beside the plain commands that do their job with fewer guarantees.
  * It prints the processor time of client and server for one operation, in µs, so a busy machine changes little. Needs Linux.
  *
- *   node bench/record-features.mjs [--engines mysql,postgres] [--only REGEXP] [--callers 1,32] [--bytes 100,100000] [--ms 2000]
+ *   node bench/record-features.mjs [--engines mysql,postgres] [--only REGEXP] [--callers 1,32] [--bytes 100,60000] [--ms 2000]
  *
- * `--build FOLDER` measures another built checkout.
+ * Sessions and the input of a TCC have at most 65,536 characters. `--build FOLDER` measures another built checkout.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -18,7 +18,7 @@ const defaults = {
   engines: 'sqlite,redis,postgres,mysql',
   only: '',
   callers: '1,32',
-  bytes: '100,100000',
+  bytes: '100,60000',
   ms: '2000',
   build: '.',
 }
@@ -43,7 +43,13 @@ function readProc(path) {
     return '' // the thread has ended
   }
 }
-const threadsOf = (pid) => (readProc(`${pid}/stat`) ? readdirSync(`/proc/${pid}/task`) : [])
+function threadsOf(pid) {
+  try {
+    return readdirSync(`/proc/${pid}/task`)
+  } catch {
+    return [] // the process has ended
+  }
+}
 const childrenOf = (pid) =>
   threadsOf(pid).flatMap((id) => readProc(`${pid}/task/${id}/children`).match(/\d+/g) ?? [])
 const sum = (all) => all.reduce((total, one) => total + one, 0)
@@ -101,7 +107,7 @@ const plainClients = {
   },
   async sqlite(path) {
     const database = new (await import('@photostructure/sqlite')).DatabaseSync(`${path}.plain`)
-    database.exec(`pragma journal_mode = wal; pragma synchronous = normal;
+    database.exec(`pragma journal_mode = wal; pragma synchronous = full;
       create table plain (id text primary key, body text, total integer)`)
     const upsert = 'on conflict (id) do update set'
     const read = database.prepare('select body from plain where id = ?')
@@ -134,7 +140,7 @@ const orderOf = (bytes) => ({
 })
 
 /** Each gives our call and the plain one. A call gets the number of its caller, or 0 on a hot key. */
-function workloadsOf(node, plain, value, bytes) {
+function workloadsOf(node, plain, value, bytes, engine) {
   const writePlain = (key) => plain.write(`${key}`, JSON.stringify(value))
   const readPlain = async (key) => JSON.parse(await plain.read(`${key}`))
   const changePlain = async (key) => plain.write(`${key}`, JSON.stringify(await readPlain(key)))
@@ -149,8 +155,11 @@ function workloadsOf(node, plain, value, bytes) {
   const logins = sessions(node, `logins-${bytes}`, { idleMs: 600_000 })
   const order = saga(node, `order-${bytes}`, { version: 1, concurrency: 64 })
   for (const step of 'abc') order.step(step, { run: nothing, compensate: nothing })
-  const booking = tcc(node, `booking-${bytes}`, { version: 1, concurrency: 64 })
-  for (const step of 'ab') booking.step(step, { try: nothing, confirm: nothing, cancel: nothing })
+  // TCC refuses an engine that can forget.
+  const booking =
+    engine !== 'redis' && tcc(node, `booking-${bytes}`, { version: 1, concurrency: 64 })
+  for (const step of booking ? 'ab' : '')
+    booking.step(step, { try: nothing, confirm: nothing, cancel: nothing })
   const charge = (id) => charges.run(id, value, async () => ({ receipt: 7 }))
   const ids = []
 
@@ -170,7 +179,9 @@ function workloadsOf(node, plain, value, bytes) {
       plain: (key) => plain.increment(`c${key}`),
     },
     saga: { ours: () => order.run(value, { id: nextId() }), plain: () => logPlain(3) },
-    tcc: { ours: () => booking.run(value, { id: nextId() }), plain: () => logPlain(2) },
+    ...(booking && {
+      tcc: { ours: () => booking.run(value, { id: nextId() }), plain: () => logPlain(2) },
+    }),
     'session get': {
       keyed: true,
       prepare: async (key) => (ids[key] = (await logins.create(value)).id),
@@ -249,7 +260,7 @@ for (const engine of flags.engines.split(',')) {
   for (const bytes of numbers(flags.bytes)) {
     const node = holdfast({ namespace: 'bench', otherwise: driver, observe: [] })
     const value = orderOf(bytes)
-    const workloads = workloadsOf(node, plain, value, bytes)
+    const workloads = workloadsOf(node, plain, value, bytes, engine)
     await node.start()
     for (const [name, workload] of Object.entries(workloads)) {
       if (!new RegExp(flags.only).test(name) || (workload.isSmall && bytes > 100)) continue

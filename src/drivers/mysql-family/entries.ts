@@ -1,18 +1,26 @@
 /**
- * `EntryStore` on MySQL and MariaDB, in the table of records. Reads and unconditional writes share statements. A conditional
- * write has its own, because the server reports only how many rows a statement has changed.
+ * `EntryStore` on MySQL and MariaDB, in the table of records. Reads and unconditional writes share statements. Conditional writes
+ * share the procedure of records, because a statement reports only how many rows it has changed.
  */
 import {
   type EntryStore,
   type EntryWrite,
   entrySpacePrefix,
 } from '../../core/ports/data/entry-store.ts'
-import { splitOnRefusal } from '../../core/primitives/calls/batcher.ts'
+import type { RecordWrite } from '../../core/ports/record-store.ts'
+import { createBatcher, splitOnRefusal } from '../../core/primitives/calls/batcher.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
 import { batchedEntries, inLockOrder } from '../shared/entries/batched-entries.ts'
 import { liveKeys, type SqlEntryTable, sqlKeyIndexes } from '../shared/entries/live-keys.ts'
 import { type SweptPage, sweepWindow, sweepWithCursor } from '../shared/entries/sweep-cursor.ts'
+import {
+  batchedLengthMax,
+  batchesInFlightMax,
+  recordId,
+  type WriteReply,
+} from '../shared/records/batched-records.ts'
 import type { MysqlStatements } from './client.ts'
+import { batchSizeMax, skippingLocked, writeProcedures } from './record-batches.ts'
 import { nowUs } from './sql.ts'
 
 const byKey = 'holdfast_record force index (primary)'
@@ -86,31 +94,45 @@ export function mysqlEntries(
     }),
   }))
 
-  async function putIf(space: string, write: EntryWrite): Promise<boolean> {
-    const { key, expected, value = null, expiresInMs = null } = write
-    if (expected === 'absent') {
-      const [rows = []] = await connection.call('holdfast_record_put', [
-        space,
-        key,
-        null,
-        value,
-        null,
-        expiresInMs,
-        0,
-      ])
-      return (rows[0] as { readonly answer: unknown }).answer !== null
-    }
-    const target = [space, key, expected === 'present' ? '0' : expected]
+  const procedures = writeProcedures(connection, scope)
+
+  /** One statement is cheaper than the procedure. It cannot tell the version, which entries do not need. */
+  async function sendAlone(write: RecordWrite): Promise<WriteReply> {
+    const { space, key, expected, value = null, expiresInMs = null } = write
+    if (expected === 'absent') return procedures.sendAlone(write)
+    const target = [scope(space), key, expected]
     const header: unknown = await (expiresInMs === 0
       ? connection.query(deleteStatement, target)
       : connection.query(updateStatement, [value, expiresInMs, ...target]))
-    return (header as { readonly affectedRows: number }).affectedRows > 0
+    return (header as { readonly affectedRows: number }).affectedRows > 0 ? 'written' : null
+  }
+
+  const sendBatched = createBatcher({
+    sizeMax: batchSizeMax,
+    inFlightMax: batchesInFlightMax,
+    failuresMax: 3,
+    keyOf: recordId,
+    defer: timers.defer,
+    send: skippingLocked({ ...procedures, sendAlone }),
+  })
+
+  async function putIf(space: string, { key, expected, value, expiresInMs }: EntryWrite) {
+    const version = expected === 'present' ? '0' : expected
+    const write: RecordWrite = {
+      space,
+      key,
+      expected: version === 'absent' ? version : BigInt(version),
+      ...(value !== undefined && { value }),
+      ...(expiresInMs !== undefined && { expiresInMs }),
+    }
+    const isLong = (value?.length ?? 0) > batchedLengthMax
+    return (await (isLong ? sendAlone(write) : sendBatched(write))) !== null
   }
 
   return {
     get: batched.get,
     put: (space, write) =>
-      write.expected === 'any' ? batched.put(space, write) : putIf(scope(space), write),
+      write.expected === 'any' ? batched.put(space, write) : putIf(space, write),
     keys: (space, range) => liveKeys(sqlKeyIndexes(table, scope(space)), range),
     sweep: sweepWithCursor((fromUs, limit) => {
       scheduleRecordSweep()

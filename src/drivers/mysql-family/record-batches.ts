@@ -59,7 +59,7 @@ export function mysqlRecordBatches(connection: MysqlConnection, scope: Scope): R
   }
 }
 
-function skippingLocked<Request, Reply>(
+export function skippingLocked<Request, Reply>(
   procedures: Procedures<Request, Reply>,
 ): SendBatch<Request, Reply> {
   const { nameOf, sendAlone, sendSorted } = procedures
@@ -123,7 +123,7 @@ async function callForRow<Row>(
   return rows[0] as Row
 }
 
-function writeProcedures(
+export function writeProcedures(
   statements: MysqlStatements,
   scope: Scope,
 ): Procedures<RecordWrite, WriteReply> {

@@ -56,7 +56,8 @@ end
 ;
 
 -- Does what `holdfast_record_put` does, for an array of writes to different records. It returns sets of them, as the
--- bits `1 << place`: those that it has written, and those that it has skipped. The rest are conflicts.
+-- bits `1 << place`: those that it has written, and those that it has skipped. The rest are conflicts. An
+-- `expected` of 0 matches any version.
 --
 -- It skips a locked row, which must not delay the others. All records get the version that the clock gives, so it also
 -- skips one whose version is ahead. It can still wait for a row that is being inserted, so callers sort the writes.
@@ -77,8 +78,8 @@ begin
   set transaction isolation level read committed;
   start transaction;
   select bit_or(1 << w.place),
-      bit_or((w.expected <=> if(r.value is not null and (r.expires is null or r.expires > t), r.version, null)
-        and r.version < new_version) << w.place),
+      bit_or((r.version < new_version and if(r.value is not null and (r.expires is null or r.expires > t),
+        w.expected in (0, r.version), w.expected is null)) << w.place),
       bit_or((r.version >= new_version) << w.place)
     into locked, matching, skipped
     -- MySQL locks beside `json_table` only if that is in a derived table with a limit.

@@ -49,7 +49,7 @@ export interface BatchedRecordsOptions {
 
 export const batchesInFlightMax = 4
 /** A longer value is sent alone, so that other writes do not wait for it. */
-const batchedLengthMax = 16_384
+export const batchedLengthMax = 16_384
 /** A batch of writes is full once its values have this many characters. */
 const batchLengthMax = 262_144
 /** For a run, and a batch is full once it has as many. */
