@@ -15,9 +15,12 @@ import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import type { MysqlStatements } from '../client.ts'
 import { procedureName } from '../schema.ts'
-import { callProcedure, isLockTimeout } from './call-procedure.ts'
+import { areWellFormed, callProcedure, isLockTimeout } from './call-procedure.ts'
 import { outcomesVariable, plainLengthMax } from './sql.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
+
+const dueAtOf = ({ dueAtMs }: NewJob): number | undefined =>
+  dueAtMs && Math.min(neverMs, Math.ceil(dueAtMs))
 
 export function encodeJob(digestsOf: TagDigests, scope: string, job: NewJob): object {
   const { id, input, meta, group, priority, delayMs, hasParent, debounce, unique, entry } = job
@@ -32,7 +35,7 @@ export function encodeJob(digestsOf: TagDigests, scope: string, job: NewJob): ob
     child: Number(hasParent),
     debounce: debounce?.key,
     delay_max: debounce && Math.ceil(debounce.delayMaxMs),
-    due_at: job.dueAtMs && Math.min(neverMs, Math.ceil(job.dueAtMs)),
+    due_at: dueAtOf(job),
     ...(unique && { unique_key: unique.key, until_started: Number(unique.until === 'started') }),
     entry: entry?.value,
     entry_key: entry?.key,
@@ -48,18 +51,40 @@ const locked: Locked = { outcome: 'locked' }
 const isPlainJob = ({ tags, entry, debounce, unique }: NewJob): boolean =>
   (tags ?? entry ?? debounce ?? unique) === undefined
 
+/** @returns `false` if the job needs the general procedure. Nothing has changed then. */
+async function addSingle(
+  connection: MysqlStatements,
+  scope: string,
+  job: NewJob,
+): Promise<boolean> {
+  const { id, input, meta, group, priority, delayMs, hasParent } = job
+  const times = [Math.ceil(delayMs), dueAtOf(job) ?? null]
+  const values = [scope, id, input, meta, group, priority, ...times, Number(hasParent)]
+  if (!isPlainJob(job) || !areWellFormed(values)) return false
+  try {
+    return (await callProcedure(connection, 'holdfast_job_add_single', values)).length === 0
+  } catch (error) {
+    if (isLockTimeout(error)) return false
+    throw error
+  }
+}
+
 export function createBatchAdd(
   connection: MysqlStatements,
   scopeOf: (name: string) => string,
   digestsOf: TagDigests,
 ): JobBatchStore['add'] {
   return async (jobs, options) => {
+    const single = jobs.length === 1 ? jobs[0] : undefined
+    if (single && (await addSingle(connection, scopeOf(single.name), single.job)))
+      return [{ outcome: 'added' }]
+
     const json = JSON.stringify(
       jobs.map(({ name, job }) => encodeJob(digestsOf, scopeOf(name), job)),
     )
     const hasKeys = Number(jobs.some(({ job }) => job.debounce ?? job.unique))
     const isSmall = json.length <= jobs.length * plainLengthMax
-    const isPlain = isSmall && jobs.every(({ job }) => isPlainJob(job))
+    const isPlain = !single && isSmall && jobs.every(({ job }) => isPlainJob(job))
     // A timeout rolls the call back. The second call does not wait, and finds out which jobs are locked.
     for (const waits of [options?.waitsForLocks === true, false]) {
       try {

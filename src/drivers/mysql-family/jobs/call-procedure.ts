@@ -13,6 +13,10 @@ export const isLockTimeout = (error: unknown): boolean => errnoOf(error) === 120
 /** MariaDB's errors for JSON that it cannot read, such as half of a surrogate pair. They have no SQLSTATE of their own. */
 const invalidJsonCodes: readonly unknown[] = [4035, 4036, 4037, 4038, 4039, 4040]
 
+/** The server refuses half of a surrogate pair in JSON, but in a parameter the client would replace it silently. */
+export const areWellFormed = (values: readonly MysqlValue[]): boolean =>
+  values.every((value) => typeof value !== 'string' || value.isWellFormed())
+
 /** @returns the rows of all the procedure's result sets. */
 export async function callProcedure(
   statements: MysqlStatements,

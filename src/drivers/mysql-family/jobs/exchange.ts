@@ -23,7 +23,7 @@ import type { MysqlStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { encodeJob } from './add.ts'
 import { callProcedure, isLockTimeout } from './call-procedure.ts'
-import { appendAlone, findPlainWrites, type ScopedExchange } from './plain-writes.ts'
+import { encodeSingle, findPlainWrites, type ScopedExchange } from './plain-writes.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
 
 export interface ExchangeContext {
@@ -49,7 +49,7 @@ export async function exchangeBatch(
   waits: boolean,
 ): Promise<readonly BatchExchangeResult[]> {
   try {
-    return await callExchange(context, requests, waits)
+    return (await callSingle(context, requests)) ?? (await callExchange(context, requests, waits))
   } catch (error) {
     if (!isLockTimeout(error)) throw error
     const mayInsertKeys =
@@ -70,6 +70,26 @@ export async function exchangeBatch(
   }
 }
 
+/** @returns `undefined` if the batch needs the general procedure. Nothing has changed then. */
+async function callSingle(
+  { statements, bytes }: ExchangeContext,
+  requests: readonly ScopedExchange[],
+): Promise<readonly BatchExchangeResult[] | undefined> {
+  const values = encodeSingle(requests, bytes)
+  if (values === undefined) return undefined
+  const [call, ...rows] = await callProcedure(statements, 'holdfast_job_exchange_single', values)
+  if (call === undefined) return undefined
+  const { exchange } = requests[0] as ScopedExchange
+  const [isTruncated, pauseMs, ...seqs] = JSON.parse(String(call.take)) as number[]
+  const jobs = new Map(rows.map((row) => [Number(row.seq), toStoredJob(row)]))
+  const result = {
+    written: exchange.writes.map(() => parseWriteResult(String(call.written))),
+    ...collectJobs(exchange, seqs, jobs),
+    ...(isTruncated === 1 && { isTruncated: true }),
+  }
+  return [withPause(result, pauseMs || undefined)]
+}
+
 const compare = (a: string, b: string): number => Number(a > b) - Number(a < b)
 
 async function callExchange(
@@ -78,10 +98,6 @@ async function callExchange(
   waits: boolean,
 ): Promise<readonly BatchExchangeResult[]> {
   const { statements, clock, sweep, bytes } = context
-  const appended = await appendAlone(statements, unsorted)
-  if (appended !== undefined)
-    return [{ written: [parseWriteResult(appended)], taken: [], unreported: [] }]
-
   const requests = unsorted.map(({ scope, exchange }, index) => {
     const writes = exchange.writes.map((write, place) => ({ write, place }))
     if (waits) writes.sort((a, b) => compare(a.write.id, b.write.id))

@@ -24,7 +24,7 @@ import type { Rows } from '../server/mysql2.ts'
 import { isReset } from '../sql.ts'
 import { addInTransaction, createBatchAdd } from './add.ts'
 import { mysqlJobAdmin } from './admin.ts'
-import { callProcedure } from './call-procedure.ts'
+import { areWellFormed, callProcedure } from './call-procedure.ts'
 import { countStatuses } from './counts.ts'
 import { exchangeBatch } from './exchange.ts'
 import { IdleNames } from './idle-names.ts'
@@ -38,6 +38,7 @@ import {
   nowMs,
   pausedUntil,
   runningJobs,
+  visibleJobColumns,
 } from './sql.ts'
 import { createTagDigests } from './tags.ts'
 
@@ -47,6 +48,8 @@ const namesStatement = `select name, kind, paused, ${pausedUntil('n.scope')} as 
   from holdfast_job_name as n where namespace = ? order by name`
 const resumeStatement = `update holdfast_job_name as n left join holdfast_job_pause as p on p.scope = n.scope
   set n.paused = false, p.expires = 0 where n.scope = ?`
+const readStatement = `select ${visibleJobColumns} from holdfast_job force index (primary)
+  where scope = ? and id = ? and (? or ${isRetained})`
 const journalStatement = `select name, value from holdfast_job_entry
   where job = (select seq from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
     and position <= (select ${journalLength} from holdfast_job where scope = ? and id = ?)
@@ -95,6 +98,10 @@ export function mysqlJobs(
     ids: readonly string[],
     includesExpired = false,
   ): Promise<readonly StoredJob[]> {
+    if (ids.length === 1 && areWellFormed(ids)) {
+      const values = [scope(name), ...ids, Number(includesExpired)]
+      return (await connection.query<Row>(readStatement, values)).map(toStoredJob)
+    }
     const values = [scope(name), JSON.stringify([...new Set(ids)]), Number(includesExpired)]
     return (await callProcedure(connection, 'holdfast_job_read', values)).map(toStoredJob)
   }

@@ -4,8 +4,8 @@
  */
 import type { Exchange, JobWrite } from '../../../core/ports/jobs/job-exchange.ts'
 import { repeatKeyOf } from '../../shared/jobs/write-rules.ts'
-import type { MysqlStatements } from '../client.ts'
-import { callProcedure } from './call-procedure.ts'
+import type { MysqlValue } from '../client.ts'
+import { areWellFormed } from './call-procedure.ts'
 import { plainLengthMax } from './sql.ts'
 
 export interface ScopedExchange {
@@ -50,23 +50,40 @@ export function findPlainWrites(
   return plain
 }
 
-/** @returns the outcome as text, if the batch is a single append of one entry and that has applied. */
-export async function appendAlone(
-  statements: MysqlStatements,
+/** The arguments of `holdfast_job_exchange_single`, if it can run this batch. */
+export function encodeSingle(
   requests: readonly ScopedExchange[],
-): Promise<string | undefined> {
+  bytes: number,
+): readonly MysqlValue[] | undefined {
   if (requests.length !== 1) return undefined
   const { scope, exchange } = requests[0] as ScopedExchange
-  if (exchange.tends || exchange.take || exchange.survey) return undefined
-  if (exchange.writes.length !== 1) return undefined
-  const write = exchange.writes[0] as JobWrite
-  const { id, lease, receipt, seen, entries, move, attempt } = write
-  if (entries?.length !== 1 || move !== undefined || attempt !== undefined) return undefined
-  const value = entries[0]?.value
-  // The general procedure refuses half of a surrogate pair, which a parameter would replace silently.
-  if (!isPlain(write) || !value?.isWellFormed()) return undefined
+  const { writes, tends: runsMaintenance, take, survey: countsRequest } = exchange
+  if (runsMaintenance || countsRequest || (take && 'shares' in take)) return undefined
+  if (writes.length > 1 || (writes.length === 0 && !take)) return undefined
+  const [write] = writes
+  if (write && !isSingleWrite(write)) return undefined
 
-  const values = [scope, id, lease, receipt, seen, value].map((given) => given ?? null)
-  const [row] = await callProcedure(statements, 'holdfast_job_append', values)
-  return row?.written == null ? undefined : String(row.written)
+  const end = write?.move?.to === 'end' ? write.move : undefined
+  const values = [
+    scope,
+    write?.id,
+    write?.lease,
+    write?.receipt,
+    write?.seen,
+    write?.entries?.[0]?.value,
+    end?.status,
+    end?.result,
+    end && Math.ceil(end.inMs),
+    take?.lease,
+    take?.ttlMs,
+    Number(take?.pins === true),
+    take?.countedAttemptsMax,
+    take?.after,
+    take?.limit,
+    Math.floor(bytes / 4),
+  ].map((value) => value ?? null)
+  return areWellFormed(values) ? values : undefined
 }
+
+const isSingleWrite = (write: JobWrite): boolean =>
+  isPlain(write) && write.attempt === undefined && (write.entries?.length ?? 0) <= 1

@@ -561,6 +561,54 @@ begin
 end
 ;
 
+-- Adds a single job that has no key, tag or entry, without the cost of JSON. If its id is taken, even by an uncommitted
+-- job, it changes nothing and selects a row. The caller then repeats it with `holdfast_job_add_batch`.
+create procedure if not exists holdfast_job_add_single(
+  in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_input longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_meta longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_priority int,
+  in_delay bigint,
+  in_due_at bigint,
+  in_is_child boolean
+) modifies sql data sql security invoker
+begin
+  declare t bigint default (timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000);
+  declare its_due bigint default greatest(t, coalesce(in_due_at, t + in_delay));
+  declare its_state varchar(100) character set ascii collate ascii_bin default if(its_due > t, 'delayed', 'waiting');
+  declare is_taken, is_committed boolean default false;
+  declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
+  -- Another transaction has taken the id since the check.
+  declare continue handler for 1062 set is_taken = true;
+  declare exit handler for sqlexception begin
+    rollback;
+    set session innodb_lock_wait_timeout = session_timeout;
+    if is_committed then resignal sqlstate 'HY000' set mysql_errno = 45002; end if;
+    resignal;
+  end;
+
+  set session innodb_lock_wait_timeout = 1;
+  set transaction isolation level read uncommitted;
+  start transaction;
+  select count(*) into is_taken from holdfast_job force index (primary) where scope = in_scope and id = in_id;
+  if not is_taken then
+    insert into holdfast_job (
+      scope, id, input, meta, grp, priority, negated, state, status, created, changed, due, child, entries
+    )
+      values (
+        in_scope, in_id, in_input, in_meta, in_group, in_priority, -in_priority, its_state, its_state, t, t, its_due,
+        in_is_child, 0
+      );
+  end if;
+  commit;
+  set is_committed = true;
+  set session innodb_lock_wait_timeout = session_timeout;
+  if is_taken then select is_taken; end if;
+end
+;
+
 -- Adds one job in the caller's transaction. A procedure keeps its own `sql_mode`, and no ROLLBACK can come between its
 -- statements. Not every client returns a procedure's rows, so the outcome is stored in a session variable, at
 -- `in_path`.
@@ -1808,8 +1856,21 @@ create procedure if not exists holdfast_job_lease_round_robin(
 begin
   declare group_count, taken int default 0;
   declare found_groups longtext character set utf8mb4 collate utf8mb4_0900_bin;
+  declare first_group, last_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
 
-  call holdfast_job_groups(in_scope, in_after, in_limit, found_groups, group_count);
+  -- Most names have one group, which needs no search.
+  select min(grp), max(grp) into first_group, last_group
+    from holdfast_job force index (holdfast_job_ready)
+    where scope = in_scope and state = 'waiting';
+  if first_group = last_group then
+    call holdfast_job_lease_group(
+      in_scope, in_now, in_lease, in_ttl_ms, in_pins, in_counted_max, io_room, out_is_truncated, out_seqs, first_group,
+      in_limit, taken
+    );
+  elseif first_group is not null then
+    call holdfast_job_groups(in_scope, in_after, in_limit, found_groups, group_count);
+  end if;
+
   if group_count > 0 then
     begin
       declare one_n int;
@@ -2156,52 +2217,6 @@ begin
         j.due = if(w.end_status is null, j.due, in_now + if(j.child, 10000, w.ms)),
         j.retain_ms = coalesce(w.ms, j.retain_ms);
   end if;
-end
-;
-
--- Appends one entry under a lease, as a workflow's step does that is alone in its batch. It has the conditions of
--- `holdfast_job_apply_plain`, without the cost of JSON. If they do not hold, it changes nothing and selects null.
-create procedure if not exists holdfast_job_append(
-  in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
-  in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
-  in_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
-  in_receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
-  in_seen int,
-  in_value longtext character set utf8mb4 collate utf8mb4_0900_bin
-) modifies sql data sql security invoker
-begin
-  declare its_seq bigint;
-  declare new_entries int;
-  declare its_status varchar(100) character set ascii collate ascii_bin;
-  declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
-  declare is_committed boolean default false;
-  declare exit handler for sqlexception begin
-    rollback;
-    set session innodb_lock_wait_timeout = session_timeout;
-    if is_committed then resignal sqlstate 'HY000' set mysql_errno = 45002; end if;
-    resignal;
-  end;
-
-  set session innodb_lock_wait_timeout = 1;
-  set transaction isolation level read committed;
-  start transaction;
-  select seq, status, entries + 1 into its_seq, its_status, new_entries
-    from holdfast_job force index (primary)
-    left join holdfast_job_padding force index (primary) on job = seq
-    left join holdfast_job_lease force index (primary) on job_scope = scope and job_id = id
-    where scope = in_scope and id = in_id and state = 'running' and lease = in_lease and not (receipt <=> in_receipt)
-      and entries = coalesce(in_seen, entries) and job is null and job_id is null
-    for update skip locked;
-  if its_seq is not null then
-    insert into holdfast_job_entry (job, position, value) values (its_seq, new_entries, in_value);
-    update holdfast_job force index (primary)
-      set entries = new_entries, receipt = in_receipt, debounce = null
-      where scope = in_scope and id = in_id;
-  end if;
-  commit;
-  set is_committed = true;
-  set session innodb_lock_wait_timeout = session_timeout;
-  select concat('applied running ', its_status, ' ', new_entries) as written;
 end
 ;
 
@@ -2820,6 +2835,27 @@ begin
 end
 ;
 
+-- Selects the jobs of `in_seqs`, a list as the procedures of leasing build it.
+create procedure if not exists holdfast_job_select_leased(in_seqs longtext character set ascii)
+modifies sql data sql security invoker
+begin
+  declare seqs_json longtext character set utf8mb4 collate utf8mb4_0900_bin;
+
+  set seqs_json = concat('[', substring(replace(in_seqs, '-', ''), 2), ']');
+  select 'job' as part, seq, if(state = 'running', mark, null) as ready, id, state, status, input, meta, grp,
+    priority, attempt, lease, entries, progress, result, tags, receipt, created, started, changed,
+    if(
+      state = 'running',
+      coalesce(
+        (select expires from holdfast_job_lease where job_scope = scope and job_id = id and job_lease = lease), due
+      ),
+      due
+    ) as due
+    from json_table(seqs_json, '$[*]' columns (wanted bigint path '$')) as seqs
+    straight_join holdfast_job force index (holdfast_job_seq) on seq = wanted;
+end
+;
+
 -- Runs the exchanges of many job names in one transaction: all writes, and then the maintenance and take of each name.
 -- Maintenance logs about `in_bytes`, and the takes half as much. With 0, only the writes change jobs.
 --
@@ -2851,11 +2887,10 @@ begin
   declare next_due, linger_ms, running_due, lease_due, reporting_due, delayed_due, ended_due, rate_due, key_due bigint;
   declare one_ttl_ms, one_gate, one_rate_ms, one_pause_ms bigint;
   declare one_maintains, one_pins, one_counted_max, one_take_max, reserved int;
-  declare one_n, applied_count, taken int default 0;
+  declare one_n, applied_count int default 0;
   declare one_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin;
   declare one_lease, one_after_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
-  declare first_group, last_group varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
-  declare one_rate, one_shares, seqs_json longtext character set utf8mb4 collate utf8mb4_0900_bin;
+  declare one_rate, one_shares longtext character set utf8mb4 collate utf8mb4_0900_bin;
   declare one_paused, one_has_waiting, is_due, is_cut, has_more_due, is_truncated, has_name boolean;
   declare has_more_orphans, is_committed boolean default false;
   declare applied longtext character set ascii default '[]';
@@ -3015,21 +3050,10 @@ begin
       if one_lease is null or one_pause_ms is not null then leave take; end if;
       if one_shares is null then
         if one_paused or (one_has_waiting is null and not is_due) then leave take; end if;
-        -- Most names have one group, which needs no search.
-        select min(grp), max(grp) into first_group, last_group
-          from holdfast_job force index (holdfast_job_ready)
-          where scope = one_scope and state = 'waiting';
-        if first_group = last_group then
-          call holdfast_job_lease_group(
-            one_scope, t, one_lease, one_ttl_ms, one_pins, one_counted_max, room, is_truncated, seqs, first_group,
-            one_take_max, taken
-          );
-        elseif first_group is not null then
-          call holdfast_job_lease_round_robin(
-            one_scope, t, one_lease, one_ttl_ms, one_pins, one_counted_max, room, is_truncated, seqs, one_after_group,
-            one_take_max
-          );
-        end if;
+        call holdfast_job_lease_round_robin(
+          one_scope, t, one_lease, one_ttl_ms, one_pins, one_counted_max, room, is_truncated, seqs, one_after_group,
+          one_take_max
+        );
       elseif room <= 0 and one_take_max > 0 then
         -- The call has reached its size limit, so the limiter state stays unchanged.
         set is_truncated = true;
@@ -3060,22 +3084,116 @@ begin
   set is_committed = true;
   set session innodb_lock_wait_timeout = session_timeout;
   select 'call' as part, t, applied, written, has_more_orphans, substring(results, 2) as results;
-  if all_seqs <> '' then
-    set seqs_json = concat('[', substring(replace(all_seqs, '-', ''), 2), ']');
-    select 'job' as part, seq, if(state = 'running', mark, null) as ready, id, state, status, input, meta, grp,
-      priority, attempt, lease, entries, progress, result, tags, receipt, created, started, changed,
-      if(
-        state = 'running',
-        coalesce(
-          (select expires from holdfast_job_lease where job_scope = scope and job_id = id and job_lease = lease), due
-        ),
-        due
-      ) as due
-      from json_table(seqs_json, '$[*]' columns (wanted bigint path '$')) as seqs
-      straight_join holdfast_job force index (holdfast_job_seq) on seq = wanted;
+  if all_seqs <> '' then call holdfast_job_select_leased(all_seqs); end if;
+  if in_surveys is not null then call holdfast_job_survey(in_surveys, t); end if;
+end
+;
+
+-- The exchange of a worker that is not busy, without the cost of JSON: one name, no maintenance, and at most one write
+-- and one take without limits. The write appends an entry or ends the job, under its lease.
+--
+-- If the write would not be `applied`, or its job is locked or has padding, this changes nothing and selects nothing.
+-- The caller then repeats it with `holdfast_job_exchange_batch`, which also describes the rows.
+create procedure if not exists holdfast_job_exchange_single(
+  in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_seen int,
+  in_entry longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_end_status varchar(100) character set ascii collate ascii_bin,
+  in_result longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_retain_ms bigint,
+  in_new_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_ttl_ms bigint,
+  in_pins boolean,
+  in_counted_max int,
+  in_after varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_take_max int,
+  in_room bigint
+) modifies sql data sql security invoker
+exchange: begin
+  declare t bigint default (timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000);
+  declare its_seq, its_expiry, pause_ms bigint;
+  declare its_entries int;
+  declare its_state, its_status varchar(100) character set ascii collate ascii_bin;
+  declare has_lease_row, is_paused, is_truncated, is_committed boolean default false;
+  declare seqs longtext character set ascii default '';
+  declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
+  declare exit handler for sqlexception begin
+    rollback;
+    set session innodb_lock_wait_timeout = session_timeout;
+    if is_committed then resignal sqlstate 'HY000' set mysql_errno = 45002; end if;
+    resignal;
+  end;
+
+  set session innodb_lock_wait_timeout = 1;
+  set transaction isolation level read committed;
+  start transaction;
+  if in_id is not null then
+    select seq, entries + (in_entry is not null), coalesce(in_end_status, status),
+      case when in_end_status is null then 'running' when child then 'reporting' else 'ended' end,
+      l.job_id is not null, if(l.job_lease = lease, l.expires, 0)
+      into its_seq, its_entries, its_status, its_state, has_lease_row, its_expiry
+      from holdfast_job force index (primary)
+      left join holdfast_job_padding as p force index (primary) on p.job = seq
+      left join holdfast_job_lease as l force index (primary) on l.job_scope = in_scope and l.job_id = in_id
+      where scope = in_scope and id = in_id and state = 'running' and lease = in_lease and not (receipt <=> in_receipt)
+        and entries = coalesce(in_seen, entries) and p.job is null
+      for update skip locked;
+    if its_seq is null then
+      rollback;
+      set session innodb_lock_wait_timeout = session_timeout;
+      leave exchange;
+    end if;
+
+    if in_entry is not null then
+      insert into holdfast_job_entry (job, position, value) values (its_seq, its_entries, in_entry);
+    end if;
+    if in_end_status is null then
+      update holdfast_job force index (primary)
+        set entries = its_entries, receipt = in_receipt, debounce = null, due = greatest(due, its_expiry)
+        where scope = in_scope and id = in_id;
+    else
+      if has_lease_row then delete from holdfast_job_lease where job_scope = in_scope and job_id = in_id; end if;
+      update holdfast_job force index (primary)
+        set entries = its_entries,
+          receipt = in_receipt,
+          debounce = null,
+          state = its_state,
+          status = its_status,
+          changed = t,
+          lease = null,
+          result = in_result,
+          due = t + if(child, 10000, in_retain_ms),
+          retain_ms = in_retain_ms
+        where scope = in_scope and id = in_id;
+    end if;
   end if;
 
-  if in_surveys is not null then call holdfast_job_survey(in_surveys, t); end if;
+  if in_new_lease is not null then
+    set is_paused = null;
+    select paused, if(p.expires > t, p.expires - t, null) into is_paused, pause_ms
+      from holdfast_job_name as n
+      left join holdfast_job_pause as p on p.scope = in_scope
+      where n.scope = in_scope;
+    if is_paused is null then
+      signal sqlstate '40001' set mysql_errno = 45001, message_text = 'the store was emptied, restored or failed over';
+    end if;
+    if not is_paused and pause_ms is null then
+      call holdfast_job_lease_round_robin(
+        in_scope, t, in_new_lease, in_ttl_ms, in_pins, in_counted_max, in_room, is_truncated, seqs, in_after,
+        in_take_max
+      );
+    end if;
+  end if;
+
+  commit;
+  set is_committed = true;
+  set session innodb_lock_wait_timeout = session_timeout;
+  select concat('applied ', its_state, ' ', its_status, ' ', its_entries) as written,
+    concat('[', is_truncated, ',', coalesce(pause_ms, 0), seqs, ']') as take;
+  if seqs <> '' then call holdfast_job_select_leased(seqs); end if;
 end
 ;
 

@@ -111,6 +111,39 @@ function setCases({ engine, open, connect }: JobsOnServer): void {
     expect(await store.journal('a', 'run', 0, 9)).toMatchObject([{ value: '🏔' }])
   })
 
+  test("a single write moves a large job's due time, or ends it with its lease's row", async () => {
+    const { add, exchange, pool, scope, get } = await open()
+    await add([newJob('large', { input: large })])
+    await add([newJob('child', { hasParent: true })])
+    await exchange({ take: takeOf(1) })
+    await pool.query('update holdfast_job set due = 1 where scope = ? and id = ?', [scope, 'large'])
+    await exchange({ writes: [append('large', { entries: [{ value: 'v' }] })] })
+    const [[row]] = await pool.query(
+      "select due from holdfast_job where scope = ? and id = 'large'",
+      [scope],
+    )
+    expect(row.due).toBe((await get('large')).dueAtMs)
+
+    const { written, taken } = await exchange({
+      writes: [finish('large', { receipt: 's' })],
+      take: takeOf(9),
+    })
+    expect(written).toEqual([
+      { outcome: 'applied', state: 'ended', status: 'completed', entries: 1 },
+    ])
+    expect(ids(taken)).toEqual(['child'])
+    const [leases] = await pool.query('select 1 from holdfast_job_lease where job_scope = ?', [
+      scope,
+    ])
+    expect(leases).toEqual([])
+    await exchange({ writes: [finish('child')] })
+    expect(await get('child')).toMatchObject({
+      state: 'reporting',
+      result: 'done',
+      lease: undefined,
+    })
+  })
+
   test('needs neither a statement for each job nor a scan, whatever the statistics say', async () => {
     const { add, exchange, pool } = await open({ connectionLimit: 1 })
     await pool.query('analyze table holdfast_job, holdfast_job_entry, holdfast_job_lease')
