@@ -128,7 +128,7 @@ export function mysqlCache(
   }
   async function call(procedure: string, ...values: MysqlValue[]): Promise<readonly Row[]> {
     await ensureTables()
-    return (await connection.call(procedure, values))[0] as readonly Row[]
+    return ((await connection.call(procedure, values))[0] ?? []) as readonly Row[]
   }
   const selectKeys = async (text: string, ...values: MysqlValue[]) =>
     (await query(text, ...values)).map(({ name }) => String(name))
@@ -139,6 +139,7 @@ export function mysqlCache(
   async function write(space: string, changes: readonly Change[], logSteps: number) {
     const lists = [
       changes.map(({ key }) => key),
+      changes.flatMap(({ key, put }) => (put ? [] : [key])),
       changes.flatMap(({ key, put }) => (put ? [[key, ...put]] : [])),
       changes.flatMap(({ key, isTake }) => (isTake ? [key] : [])),
     ].map((list) => JSON.stringify(list))
