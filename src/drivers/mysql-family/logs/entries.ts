@@ -5,10 +5,10 @@
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
 import type { LogEntry, Position, StoredEntry } from '../../../core/ports/log-store.ts'
-import type { LogEntries, PageResponse } from '../../shared/logs/log-engine.ts'
-import type { MysqlConnection } from '../client.ts'
+import type { LogEntries, PageRequest, PageResponse } from '../../shared/logs/log-engine.ts'
+import type { MysqlConnection, MysqlStatements } from '../client.ts'
 import { splitIntoPackets } from '../packets.ts'
-import type { LogHandles, NumericColumn, Watermark } from './handles.ts'
+import type { LogHandle, LogHandles, NumericColumn, Watermark } from './handles.ts'
 
 /** The number before the first entry of a partition that was appended at this time or later; else `newest`. */
 const numberBefore = (log: string, part: string, timeUs: string, newest: string): string =>
@@ -102,32 +102,15 @@ export function mysqlLogEntries(
       }
       return positions
     },
-    async read(log, requests) {
-      const requestRows = requests.map(({ partition, after, limit, sizeMax }) => [
-        partition,
-        Number(after),
-        limit,
-        sizeMax,
-      ])
-      return logs.use(log, async (handle) => {
-        const resultSets = await handle.call<(readonly EntryRow[])[]>(
-          connection,
-          'holdfast_log_read_verified',
-          JSON.stringify(requestRows),
-        )
-        const pages = new Map<number, readonly EntryRow[]>()
-        for (const rows of resultSets)
-          pages.set(Number(rows[0]?.question), rows[0]?.id === null ? [] : rows)
-        return requests.map(({ partition, after }, index) => {
-          const rows = pages.get(index)
-          const last = rows?.at(-1)
-          handle.advanceWatermark(
-            last && { part: partition, seq: last.seq, appended: last.appended },
-          )
-          return toPage(after, rows)
-        })
-      })
-    },
+    read: (log, requests) =>
+      logs.use(log, async (handle) => {
+        const tails = await readTails(connection, handle, requests)
+        const others = requests.filter((_, index) => tails[index] === undefined)
+        const pages = (
+          others.length > 0 ? await readPages(connection, handle, others) : []
+        ).values()
+        return tails.map((tail) => tail ?? (pages.next().value as PageResponse))
+      }),
     newest: (log, partition) => queryPosition(log, newestStatement, (id) => [id, partition]),
     at: (log, partition, timeMs) =>
       queryPosition(log, atStatement, (id) => [id, partition, timeMs * 1_000, id, partition]),
@@ -148,12 +131,67 @@ export function mysqlLogEntries(
   }
 }
 
-/** @param rows absent if nothing was appended after this position. */
-function toPage(after: Position, rows: readonly EntryRow[] | undefined): PageResponse {
-  const entries = rows?.map(parseEntry) ?? []
-  const missed = rows !== undefined && Number(rows[0]?.seq) !== Number(after) + 1
-  const isLast = rows?.some(({ seq, newest }) => Number(seq) === Number(newest)) === true
-  return { entries, next: entries.at(-1)?.position ?? after, missed, isLast }
+/** @returns the rows of each request, in the order of their entries. */
+async function readRows(
+  statements: MysqlStatements,
+  handle: LogHandle,
+  procedure: string,
+  requests: readonly PageRequest[],
+): Promise<EntryRow[][]> {
+  const questions = requests.map(({ partition, after, limit, sizeMax }) => [
+    partition,
+    Number(after),
+    limit,
+    sizeMax,
+  ])
+  const sets = await handle.call<EntryRow[][]>(statements, procedure, JSON.stringify(questions))
+  const rows = requests.map((): EntryRow[] => [])
+  for (const row of sets.flat()) rows[Number(row.question)]?.push(row)
+  return rows.map((ofRequest) => ofRequest.sort((a, b) => Number(a.seq) - Number(b.seq)))
+}
+
+/** @returns `undefined` for a request whose page would not reach the end of its partition. */
+async function readTails(
+  statements: MysqlStatements,
+  handle: LogHandle,
+  requests: readonly PageRequest[],
+): Promise<(PageResponse | undefined)[]> {
+  const rows = await readRows(statements, handle, 'holdfast_log_read_tails', requests)
+  return requests.map((request, index) => {
+    const found = rows[index] ?? []
+    if (found[0] === undefined) return undefined
+    const behind = Number(found[0].newest) - Number(request.after)
+    if (behind <= 0) return toPage(handle, request, [])
+    return found.filter(hasEntry).length === behind ? toPage(handle, request, found) : undefined
+  })
+}
+
+async function readPages(
+  statements: MysqlStatements,
+  handle: LogHandle,
+  requests: readonly PageRequest[],
+): Promise<PageResponse[]> {
+  const rows = await readRows(statements, handle, 'holdfast_log_read_verified', requests)
+  return requests.map((request, index) => toPage(handle, request, rows[index] ?? []))
+}
+
+const hasEntry = ({ id }: EntryRow): boolean => id !== null
+
+/** Also advances the watermark. @param rows empty if nothing was appended after the request's position. */
+function toPage(
+  handle: LogHandle,
+  { partition, after }: PageRequest,
+  rows: readonly EntryRow[],
+): PageResponse {
+  const found = rows.filter(hasEntry)
+  const last = found.at(-1)
+  handle.advanceWatermark(last && { part: partition, seq: last.seq, appended: last.appended })
+  return {
+    entries: found.map(parseEntry),
+    next: last ? formatPosition(last.seq) : after,
+    missed: rows.length > 0 && Number(found[0]?.seq) !== Number(after) + 1,
+    isLast: last !== undefined && Number(last.seq) === Number(last.newest),
+  }
 }
 
 function parseEntry({ seq, appended, id, lane, headers, body }: EntryRow): StoredEntry {

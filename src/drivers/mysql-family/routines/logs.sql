@@ -610,6 +610,42 @@ begin
 end
 ;
 
+-- The usual read, of readers that are at most 16 entries behind: one result set, with a row for each entry that fits
+-- into an equal share of its page. A request without new entries has one row without an entry. Whatever is missing is
+-- left to `holdfast_log_read_verified`, and so is the error for a lost watermark.
+create procedure if not exists holdfast_log_read_tails(
+  in_log int,
+  in_name varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_part int,
+  in_seq bigint,
+  in_appended bigint,
+  in_questions longtext character set utf8mb4 collate utf8mb4_0900_bin
+) modifies sql data sql security invoker
+begin
+  declare exit handler for sqlexception begin rollback; resignal; end;
+
+  set transaction isolation level read committed;
+  start transaction;
+  select q.n - 1 as question, p.newest, e.seq, e.appended, e.id, e.lane, e.headers, e.body
+    from holdfast_log l
+    straight_join holdfast_log_partition w on w.log = in_log and w.part = in_part and w.newest >= in_seq
+    left join holdfast_log_entry mark on mark.log = in_log and mark.part = in_part and mark.seq = in_seq
+    straight_join json_table(
+      in_questions, '$[*]' columns (
+        n for ordinality, p int path '$[0]', a bigint path '$[1]', l int path '$[2]', s int path '$[3]'
+      )
+    ) as q
+    straight_join holdfast_log_partition p on p.log = in_log and p.part = q.p
+    straight_join json_table('[1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16]', '$[*]' columns (i int path '$')) as step
+      on step.i <= greatest(1, p.newest - q.a)
+    left join holdfast_log_entry e force index (primary) on e.log = in_log and e.part = q.p and e.seq = q.a + step.i
+    where l.id = in_log and l.name = in_name and coalesce(mark.appended, in_appended) = in_appended
+      and p.newest - q.a <= least(16, q.l)
+      and (p.newest - q.a <= 1 or (length(e.body) + coalesce(length(e.headers), 0)) * (p.newest - q.a) <= q.s);
+  commit;
+end
+;
+
 create procedure if not exists holdfast_log_sweep_verified(
   in_log int,
   in_name varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
