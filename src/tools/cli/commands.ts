@@ -26,6 +26,7 @@ import { ruleCommands } from './rules/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
 import { tables } from './tables/command-line.ts'
 import { transactionCommands } from './transactions/command-line.ts'
+import { uninstall } from './uninstall/command-line.ts'
 import { up } from './up/command-line.ts'
 import { workCommands } from './work/command-line.ts'
 
@@ -53,7 +54,10 @@ export const sections: readonly CommandSection[] = [
       logs,
     ],
   },
-  { title: 'Manage stores', commands: [doctor, migrate, tables, move, reencrypt, erase] },
+  {
+    title: 'Manage stores',
+    commands: [doctor, migrate, tables, move, reencrypt, erase, uninstall],
+  },
   { title: 'Run services', commands: [up, ...clusterCommands, agent, dns, policy] },
   { title: 'Test', commands: [simulate, check] },
 ]

@@ -19,16 +19,17 @@ export async function listIndexes({ database }: Store, namespace: string): Promi
   return distinct(indexes.filter((one) => one.namespace === namespace).map(({ name }) => name))
 }
 
+/** @param namespace default: all. */
 export async function listFeeds(
   { database }: Pick<Store, 'database'>,
-  namespace: string,
+  namespace?: string,
 ): Promise<readonly Feed[]> {
   if (database === undefined || !(await hasTable(database, 'holdfast_change_feed'))) return []
   const text = 'SELECT definition FROM holdfast_change_feed'
   const { rows } = await database.run({ text, values: [] })
   return rows
     .map(({ definition }) => JSON.parse(textOf(definition)) as Feed)
-    .filter((feed) => feed.namespace === namespace)
+    .filter((feed) => feed.namespace === (namespace ?? feed.namespace))
 }
 
 export const leftover = (

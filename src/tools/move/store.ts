@@ -159,3 +159,13 @@ export async function* readPages<Item>(
     page = await following
   }
 }
+
+export async function* readItems<Item extends TransferItem>(
+  store: Store,
+  kind: CollectionKind,
+  name: string,
+): AsyncIterable<Item> {
+  const collection = getCollection(store, kind)
+  for await (const { items } of readPages((after) => collection.read(name, after)))
+    yield* items as readonly Item[]
+}

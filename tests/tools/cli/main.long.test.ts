@@ -64,7 +64,7 @@ it('without a command the help goes to the error stream, with 2', () => {
 it.each([
   [
     '',
-    'demo example lab completion console work transactions locks rules logs doctor migrate tables move reencrypt erase up cluster agent dns policy simulate check help --help --version',
+    'demo example lab completion console work transactions locks rules logs doctor migrate tables move reencrypt erase uninstall up cluster agent dns policy simulate check help --help --version',
   ],
   ['sim', 'simulate'],
   ['cluster st', 'start status'],

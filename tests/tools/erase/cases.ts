@@ -279,7 +279,7 @@ export const erased: Record<string, Case> = {
       const checkout = saga(node, 'checkout').step('pay', { run: () => ran() })
       return {
         async plant({ id, email }) {
-          await checkout.run({ email }, { id })
+          await checkout.run({ email }, { id, tags: { email } })
           await checkout.run({ email, padding: 'x'.repeat(5_000) }, { id: `${id}-large` })
         },
         check: ({ id, email }) =>

@@ -11,6 +11,7 @@ import { serverNames, stopServers } from '../../contract/harness/servers.ts'
 import { ann, command, engines, joann, newStore, nodeOn, startApplication } from './application.ts'
 import { erased, kept, withoutCase } from './cases.ts'
 import { dump } from './raw-store.ts'
+import { uninstallCases } from './uninstall-cases.ts'
 
 afterAll(stopServers)
 
@@ -38,7 +39,7 @@ it('has a case or a reason for each feature of the contract', () => {
 for (const engine of engines) {
   const servers = engine === 'sqlite' ? [] : [serverNames[engine]]
   engineSuiteWith(describe)(servers, `erase on ${engine}`, () => {
-    const variants = engine === 'sqlite' || engine === 'redis' ? [{}, { secrets }] : [{}]
+    const variants = engine === 'sqlite' ? [{}, { secrets }] : [{}]
     it.each(variants)(
       'removes the value from all ended work, and nothing else (%#)',
       async (options) => {
@@ -84,6 +85,9 @@ for (const engine of engines) {
         expect(calls.count).toBe(callsBefore)
       },
     )
+
+    // The others are in `volume.long.test.ts`.
+    if (engine === 'sqlite' || engine === 'postgres') uninstallCases(engine)
 
     it('lists what must stay, with its reason', async () => {
       const { node, expected } = await startApplication(await newStore(engine), kept, { secrets })

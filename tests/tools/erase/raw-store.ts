@@ -8,11 +8,16 @@ const asText = (value: unknown): string =>
 
 export async function runSql(store: string, sql: string) {
   if (store.includes('://')) return query(store, sql)
-  const database = new DatabaseSync(store)
+  // A closed connection keeps its lock until its statements are collected. A detached file has none.
+  const isRead = sql.startsWith('SELECT')
+  const database = new DatabaseSync(isRead ? ':memory:' : store)
   try {
     database.exec('PRAGMA busy_timeout = 5000')
-    return database.prepare(sql).all()
+    if (!isRead) return database.exec(sql)
+    database.prepare('ATTACH ? AS store').run(store)
+    return database.prepare(sql.replace('sqlite_master', 'store.$&')).all()
   } finally {
+    if (isRead) database.exec('DETACH store')
     database.close()
   }
 }
@@ -46,7 +51,8 @@ export async function dump(store: string): Promise<string[]> {
     client.disconnect()
     return lines.sort()
   }
-  const tables = await listTables(store)
+  // A full-text index cannot be scanned.
+  const tables = (await listTables(store)).filter((table) => !table.endsWith('_fts'))
   const rows = await Promise.all(tables.map((table) => runSql(store, `SELECT * FROM ${table}`)))
   for (const [index, table] of tables.entries())
     for (const row of rows[index])

@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { OwnNames } from '../../../src/tools/uninstall/objects.ts'
 
 const source = fileURLToPath(new URL('../../../src', import.meta.url))
 
@@ -58,4 +59,12 @@ test('every table is moved, or listed with a reason', () => {
 test('every family of Redis keys is moved, or listed with a reason', () => {
   const used = findNames('drivers/redis', /(?:holdfast|namespace\)?\}):([a-z]+)/g)
   expect(used).toEqual(listed(keyFamilies))
+})
+
+test('every table is known to uninstall, except those of a Raft member or an upgrade', () => {
+  const known = (['sqlite', 'postgres', 'mysql'] as const).map((dialect) => new OwnNames(dialect))
+  const unknown = listed(tables).filter(
+    (name) => !known.some((names) => names.findIn(`holdfast_${name}`)),
+  )
+  expect(unknown.filter((name) => !/^(upgrade_|served_clock$)/.test(name))).toEqual([])
 })

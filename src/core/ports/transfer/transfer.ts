@@ -21,6 +21,8 @@ export interface Transfer {
   readonly search?: SearchStore
   readonly rates?: RateTransfer
   readonly erasure: ErasureAccess
+  /** On engines without tables. */
+  readonly keyspace?: Keyspace
   /** Equal for two addresses of one store. */
   readonly identity: string
   /** The largest text that it can store, where that is less than another engine may hold. */
@@ -63,6 +65,13 @@ export interface Transfer {
   clearCache?(): Promise<void>
   /** Releases the resources of the transfer. */
   close(): Promise<void>
+}
+
+/** All keys of a namespace, for `holdfast uninstall`. */
+export interface Keyspace {
+  count(): Promise<number>
+  /** Safe to repeat after a crash. The mark of a move goes last. */
+  delete(): Promise<void>
 }
 
 export type ForeignTest = (kind: CollectionKind, name: string) => boolean

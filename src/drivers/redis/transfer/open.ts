@@ -30,6 +30,7 @@ import { findServerError } from '../server/preflight.ts'
 import { redisActivity } from './activity.ts'
 import { redisErasure } from './erasure.ts'
 import { redisCollections } from './index.ts'
+import { redisKeyspace } from './keyspace.ts'
 import { redisRateItems } from './rates.ts'
 import { readClock, redisRecordItems } from './records.ts'
 import { scanKeys } from './scan.ts'
@@ -100,6 +101,7 @@ export function redisTransfer(
           (await connection.script(swapScript, markerKey, [expected ?? '', next])) === 1,
         rates: redisRateItems(connection, namespace),
         erasure: redisErasure(transferContext),
+        keyspace: redisKeyspace(connection, namespace, () => listNamespaces(target, { runtime })),
         clearCache: () => deleteMatching(connection, `${cachePrefix(connection, namespace)}*`),
         clearSpace: records.clearSpace,
         clear: (kind) => clearCollection(connection, namespace, kind),

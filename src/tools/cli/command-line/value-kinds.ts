@@ -73,3 +73,16 @@ export const address: ValueKind<string> = {
     return port <= 65_535 ? input : undefined
   },
 }
+
+/** One text for each repetition of the option. A text may have commas, and no error shows it. */
+export function repeated(placeholder: string, expected: string): ValueKind<readonly string[]> {
+  // No argument can have a NUL.
+  const separator = '\0'
+  return {
+    placeholder,
+    expected,
+    accumulates: true,
+    separator,
+    parse: (all) => all.split(separator),
+  }
+}

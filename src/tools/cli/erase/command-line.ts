@@ -2,18 +2,9 @@
  * The command line of `holdfast erase`.
  */
 import { type Command, command } from '../command-line/command.ts'
-import { flag, optional, type ValueKind } from '../command-line/option.ts'
-import { text } from '../command-line/value-kinds.ts'
+import { flag, optional } from '../command-line/option.ts'
+import { repeated, text } from '../command-line/value-kinds.ts'
 import { portOptions, storeForms, storeNotes, storeOptions } from '../store/store-options.ts'
-
-/** A value may have a comma, and no argument has a NUL. `erase` checks the values, without showing them. */
-const values: ValueKind<readonly string[]> = {
-  placeholder: 'VALUE',
-  expected: 'a value, or - for standard input',
-  accumulates: true,
-  separator: '\0',
-  parse: (joined) => joined.split('\0'),
-}
 
 export const erase: Command = command({
   name: 'erase',
@@ -24,7 +15,7 @@ export const erase: Command = command({
   hidesArguments: true,
   options: {
     text: optional(
-      values,
+      repeated('VALUE', 'a value, or - for standard input'),
       'a value; repeat it for several. - reads standard input, as does a pipe without --text',
     ),
     confirm: flag('erase what can be erased'),

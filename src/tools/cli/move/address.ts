@@ -1,5 +1,5 @@
 /**
- * Resolves `--from` or `--to` to a store. Errors quote the value only if it cannot contain a password.
+ * Resolves `--from`, `--to` or `--store` to a store. Errors quote the value only if it cannot contain a password.
  */
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
@@ -9,7 +9,7 @@ import { schemeOf, serverDriver } from '../store/drivers.ts'
 import { storeForms } from '../store/store-options.ts'
 
 export async function resolveAddress(
-  option: 'from' | 'to',
+  option: 'from' | 'to' | 'store',
   input: string,
   schema: string | undefined,
 ): Promise<StoreAddress> {
@@ -33,10 +33,10 @@ export async function resolveAddress(
       `--${option} is neither a known URL nor a file; expected ${storeForms}, whose name ends in .db or follows "sqlite:"`,
     )
   }
-  const requiredPath = resolve(option === 'from' ? path : dirname(path))
+  const requiredPath = resolve(option === 'to' ? dirname(path) : path)
   if (!existsSync(requiredPath)) {
     throw new InvalidArgumentError(
-      `the ${option === 'from' ? 'file' : 'folder'} ${requiredPath} of --${option} does not exist`,
+      `the ${option === 'to' ? 'folder' : 'file'} ${requiredPath} of --${option} does not exist`,
     )
   }
   const { sqlite } = await import('../../../drivers/sqlite/driver.ts')

@@ -17,11 +17,11 @@ import { centuryMs } from '../../../core/primitives/decision/decision.ts'
 import { inputPlace } from '../../../drivers/shared/stored-values/job-places.ts'
 import type { JobEnd } from '../../../features/jobs/core/types.ts'
 import { createJobValues, type JobMeta, parseMeta } from '../../../features/jobs/core/values.ts'
-import { listNames, type Store } from '../../move/store.ts'
+import { listNames, readItems, type Store } from '../../move/store.ts'
 import type { Attempt, Erasure } from '../erasure.ts'
 import type { Verdict } from '../matching/matcher.ts'
 import { keptId, type Obstacle, unfinishedWork } from '../reasons.ts'
-import { forEachName, readItems } from './items.ts'
+import { forEachName } from './for-each-name.ts'
 
 /** In the order in which a job passes them. */
 const statuses: readonly StoredStatus[] = [

@@ -5,16 +5,13 @@ import { baseQueueName, isEncrypted } from '../../../core/ports/data/encryption.
 import type { LogEntry } from '../../../core/ports/log-store.ts'
 import type { LogItem } from '../../../core/ports/transfer/log-items.ts'
 import type { QueueItem } from '../../../core/ports/transfer/queue-items.ts'
-import { listNames, type Store } from '../../move/store.ts'
+import { listNames, readItems, type Store } from '../../move/store.ts'
 import type { Attempt, Erasure } from '../erasure.ts'
 import { keptId, unfinished } from '../reasons.ts'
-import { forEachName, readItems } from './items.ts'
+import { forEachName } from './for-each-name.ts'
 
 export const waitingMessage: ReturnType<typeof unfinished> = unfinished(
   'let a consumer handle it or cancel it, and erase again',
-)
-const sharedId = unfinished(
-  'another dead letter has its id and no value; retry or discard them, and erase again',
 )
 
 /** @param place of its encryption, without the id and key. */
@@ -63,9 +60,9 @@ async function discardLetters(erasure: Erasure, queue: string, id: string): Prom
       erasure.search([...textsOf(erasure, [], message), reason]) === 'found',
   )
   if (matching.length === 0) return 'erased'
-  if (!matching.some(({ state }) => state === 'dead')) return waitingMessage
-  if (stored.some((one) => one.state === 'dead' && !matching.includes(one))) return sharedId
-  return (await admin?.discard(queue, [id])) === 0 ? 'changed' : 'erased'
+  const positions = matching.flatMap(({ position }) => position ?? [])
+  if (positions.length === 0) return waitingMessage
+  return (await admin?.discard(queue, [id], positions)) === 0 ? 'changed' : 'erased'
 }
 
 export async function eraseInTopics(erasure: Erasure, store: Store): Promise<void> {

@@ -156,6 +156,7 @@ const rules = new Map<string, RecordRule>([
   ['queue-ids', rememberedId],
   ['queue-cancelled', rememberedId],
   ['topic-letter-ids', rememberedId],
+  ['transaction-tags', rule('list of transactions', keptId, none)],
   ['job-aliases', rule('job', keptId)],
   [
     'cache/',

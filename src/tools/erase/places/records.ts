@@ -5,11 +5,11 @@
 import type { RecordPort } from '../../../core/ports/record-ports.ts'
 import type { RecordStore, StoredRecord } from '../../../core/ports/record-store.ts'
 import type { RecordItem } from '../../../core/ports/transfer/transfer.ts'
-import { listNames, type Store } from '../../move/store.ts'
+import { listNames, readItems, type Store } from '../../move/store.ts'
 import type { Attempt, Erasure } from '../erasure.ts'
 import type { Verdict } from '../matching/matcher.ts'
 import { keptId, type Obstacle } from '../reasons.ts'
-import { forEachName, readItems } from './items.ts'
+import { forEachName } from './for-each-name.ts'
 import { type Change, type RecordRule, ruleOf, sortSpaces } from './record-rules.ts'
 
 export async function eraseInRecords(
