@@ -14,7 +14,7 @@ import { postgres } from '../../../src/api/drivers/postgres.ts'
 import { redis } from '../../../src/api/drivers/redis.ts'
 import { sqlite } from '../../../src/api/drivers/sqlite.ts'
 import { job, schedules, workflow } from '../../../src/api/jobs.ts'
-import { queue, webhook } from '../../../src/api/messaging.ts'
+import { outbox, queue, webhook } from '../../../src/api/messaging.ts'
 import {
   engineSuiteWith,
   mysqlServer,
@@ -173,15 +173,42 @@ function webhookCases(node, host: string): Case[] {
 }
 
 function scheduleCases(node): Case[] {
-  return ['active', 'paused'].map((status) => {
+  const failing = job(node, 'scheduled')
+  failing.consume(fail, { attemptsMax: 1 })
+  return ['active', 'paused', 'failing'].map((status) => {
     const name = `schedule-${status}`
-    const feature = schedules(node, name, { to: job(node, 'scheduled') })
+    const feature = schedules(node, name, { to: failing })
     async function prepare() {
-      await feature.set(id, { everyMs: 86_400_000 })
+      await feature.set(id, { cron: '0 0 29 2 *', timeZone: 'UTC' })
       if (status === 'paused') await feature.pause(id)
+      if (status === 'failing') await feature.trigger(id)
     }
-    const read = async () => ((await feature.find(id)).isPaused ? 'paused' : 'active')
+    async function read() {
+      if ((await feature.find(id)).isPaused) return 'paused'
+      return status === 'failing' && (await failing.stats()).failed > 0 ? 'failing' : 'active'
+    }
     return { kind: 'schedule', status, name, prepare, read }
+  })
+}
+
+/** No relay has these outboxes, so their rows stay. An outbox has no `find`. */
+function outboxCases(node): Case[] {
+  outbox(node, 'creates-the-table')
+  return ['stuck', 'dead'].map((status) => {
+    const name = `outbox-${status}`
+    const isDead = status === 'dead'
+    const text =
+      'INSERT INTO holdfast_outbox (outbox, target, id, message, at, reason) VALUES (?, ?, ?, ?, ?, ?)'
+    const values = [
+      `billing/${name}${isDead ? '.dead' : ''}`,
+      'queue/q',
+      id,
+      '{}',
+      1,
+      isDead ? 'too large' : null,
+    ]
+    const prepare = async () => (await node.port('database')).run({ text, values })
+    return { kind: 'outbox', status, name, prepare, read: async () => status }
   })
 }
 
@@ -238,6 +265,7 @@ function agreeOn(engine: string, start, driver): void {
       ...messageCases(app),
       ...webhookCases(app, `127.0.0.1:${partner.address().port}`),
       ...scheduleCases(app),
+      ...(engine === 'redis' ? [] : outboxCases(app)),
     ]
     await app.start()
     await Promise.all(cases.map(({ prepare }) => prepare()))

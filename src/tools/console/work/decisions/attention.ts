@@ -137,8 +137,12 @@ export function withAttention(source: DecisionSource, options: AttentionOptions)
     }
   }
 
-  const flaggedEntry = (reading: OpenDecisions, name: string, id: string) =>
-    select(reading, name).find(({ entry }) => entry.id === id)?.entry
+  function flaggedEntry({ open }: OpenDecisions, name: string, id: string): WorkEntry | undefined {
+    // The key of a half message continues after its id.
+    const candidates = open.filter(({ stored }) => stored.key.includes(`/${name}/${id}`))
+    return select({ open: candidates, isPartial: false }, name).find(({ entry }) => entry.id === id)
+      ?.entry
+  }
 
   /** The source does not list a half message that is not parked. */
   async function find(id: string): Promise<readonly WorkEntry[]> {

@@ -2,7 +2,7 @@
  * Sagas, TCC, commits and choreographies, as they are stored.
  */
 
-import { LimitExceededError } from '../../../../core/errors/errors.ts'
+import { CorruptDataError, LimitExceededError } from '../../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore } from '../../../../core/ports/record-store.ts'
 import { decisions, retainMsDefault } from '../../../../core/primitives/decision/decision.ts'
@@ -96,9 +96,18 @@ function createSource(node: HoldfastNode, records: RecordStore): DecisionSource 
     async show(name, id) {
       const decision = await read(name, id)
       if (decision === undefined) return undefined
-      const input =
-        decision.state === null ? undefined : await inputs.load(decision.key, decision.state)
-      return { ...toDetail(decision), values: labelValue('Input', () => input) }
+      const { key, state } = decision
+      const loading = state === null ? undefined : inputs.load(key, state)
+      // A missing input must not hide the transaction that it has stopped.
+      const input = await loading?.catch((error: unknown) => {
+        if (error instanceof CorruptDataError) return error
+        throw error
+      })
+      const values =
+        input instanceof CorruptDataError
+          ? [{ label: 'Input', value: { hidden: input.message } }]
+          : labelValue('Input', () => input)
+      return { ...toDetail(decision), values }
     },
     async apply(name, selected, action, { reason, step }) {
       const decision = await read(name, selected.id)

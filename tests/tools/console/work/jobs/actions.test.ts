@@ -119,3 +119,38 @@ test('keeps a job that is retried and fails again between the check and the disc
   }
   expect(await applyAction(request, read)).toMatchObject({ applied: 0, skipped: 1 })
 })
+
+test('says that the cancel of a run which a deploy has parked is only requested', async ({
+  node,
+  another,
+}) => {
+  const define = (one, step) =>
+    workflow(one, 'order', {}, async (_, flow) => {
+      await flow.step(step, () => {}, { compensate() {} })
+      await flow.waitForSignal('paid')
+    })
+  await node.start()
+  await define(node, 'reserve').begin(1, { id: 'a' })
+  await sleep(node.runtime.timers, 1_000)
+  await node.stop()
+  await using deployed = another()
+  const order = define(deployed, 'renamed')
+  await deployed.start()
+  await order.signal('a', 'paid')
+  await sleep(deployed.runtime.timers, 20_000)
+  const work = workOf(deployed)
+  const result = await work.act({ kind: 'workflow', name: 'order', action: 'cancel', ids: ['a'] })
+  expect(result).toMatchObject({
+    requested: 1,
+    reasons: [{ text: expect.stringContaining('parked') }],
+  })
+  await sleep(deployed.runtime.timers, 20_000)
+  const pending = { status: 'parked', flags: ['cancel-requested'] }
+  const { entries } = await work.list('workflow', 'order', { status: 'parked', limit: 1 })
+  const detail = await work.show('workflow', 'order', 'a')
+  expect([...entries, detail]).toMatchObject([pending, pending])
+  expect(detail.notes[0]).toContain('needs code that fits it')
+  expect(
+    detail.timeline.every(({ status, endedAtMs }) => status !== 'cancelled' || endedAtMs),
+  ).toBe(true)
+})
