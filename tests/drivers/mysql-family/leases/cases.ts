@@ -114,6 +114,16 @@ export function leaseCases(engine: 'mariadb' | 'mysql'): void {
       expect((await sql('show engine innodb status'))[0].Status).not.toContain('DEADLOCK')
     })
 
+    test("LK-1: a waiter that gives up leaves the holder's lease", async () => {
+      const { store, take } = await open()
+      const { token } = await take('kept')
+      const waiting = request('kept', { line })
+      await store.acquire(waiting)
+      await store.withdraw('kept', waiting.attemptId)
+      expect(await store.read('kept')).toMatchObject([{ token }])
+      expect(await store.inspection.waiters('kept')).toEqual([])
+    })
+
     test('LK-1: a batch grants only free names, and releases only its own leases', async () => {
       const [{ store, take }, other] = [await open(), await open()]
       const setOf = (name: string) => `set-${name}`
