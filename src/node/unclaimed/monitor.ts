@@ -64,7 +64,7 @@ export class UnclaimedMonitor {
 
   async gauges(): Promise<object> {
     const ageMs = this.#node.runtime.clock.monotonicMs() - this.#readAtMs
-    if (ageMs >= freshMs) await this.#read()
+    if (ageMs >= Math.max(freshMs, this.#ports.idlePollMs())) await this.#read()
     const names = this.#allSuspects().map(({ work: { kind, name, ...fields } }) => [
       [kind, name],
       fields,

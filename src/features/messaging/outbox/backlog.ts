@@ -1,7 +1,9 @@
 /**
  * What waits in the outbox table, for gauges and checks. The cost of a read is bounded, however large the backlog is.
  */
+
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import { serverClocks } from './outbox-table.ts'
 
@@ -16,6 +18,9 @@ export interface Backlog {
 
 const countedMax = 10_000
 const namesMax = 1_000
+/** The console asks every second, so a large backlog is counted less often. */
+const freshMs = 5_000
+const cheapRowsMax = 100
 
 /** The outboxes of a namespace that have waiting rows. It costs one read for each. */
 export async function listOutboxes(database: Database, namespace: string): Promise<string[]> {
@@ -52,15 +57,21 @@ export async function readBacklog(
   }))
 }
 
-/** The snapshot behind the gauges of one outbox. */
-export async function readOutboxGauges(
-  database: Database,
-  path: string,
-  nowMs: number,
-): Promise<Readonly<Record<'waiting' | 'dead' | 'oldestMs', number>>> {
-  const waiting = await readBacklog(database, path, nowMs)
-  const dead = await readBacklog(database, `${path}.dead`, nowMs)
-  const total = (all: readonly Backlog[]): number => all.reduce((sum, { count }) => sum + count, 0)
-  const oldestMs = Math.max(0, ...waiting.map((backlog) => backlog.oldestMs))
-  return { waiting: total(waiting), dead: total(dead), oldestMs }
+/** Publishes the snapshot behind the gauges of one outbox. @returns a function that withdraws it. */
+export function publishBacklog(node: HoldfastNode, name: string, database: Database): () => void {
+  const { clock } = node.runtime
+  const path = `${node.namespace}/${name}`
+  let last: { readonly atMs: number; readonly value: object } | undefined
+  return node.observer.snapshot(`outbox-backlogs/${name}`, async () => {
+    const atMs = clock.monotonicMs()
+    if (last !== undefined && atMs - last.atMs < freshMs) return last.value
+    const waiting = await readBacklog(database, path, clock.wallMs())
+    const dead = await readBacklog(database, `${path}.dead`, clock.wallMs())
+    const oldestMs = Math.max(0, ...waiting.map((backlog) => backlog.oldestMs))
+    const value = { waiting: totalOf(waiting), dead: totalOf(dead), oldestMs }
+    last = value.waiting + value.dead > cheapRowsMax ? { atMs, value } : undefined
+    return value
+  })
 }
+
+const totalOf = (all: readonly Backlog[]): number => all.reduce((sum, { count }) => sum + count, 0)

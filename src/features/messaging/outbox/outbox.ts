@@ -44,7 +44,7 @@ import { statementRunner } from '../../../core/sql/join/statement-runner.ts'
 import { requireOpenSender } from '../dispatch/open-sender.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
-import { readOutboxGauges } from './backlog.ts'
+import { publishBacklog } from './backlog.ts'
 import { toBatchStatement, toDatabaseStore } from './batch-database.ts'
 import { createDeadLetterMethods, type OutboxDeadLetter } from './dead-letters.ts'
 import {
@@ -341,11 +341,7 @@ export function createOutbox(
       const store = await node.port('leases')
       const prefix = await readLeasePrefix(node, database, String(identity?.id))
       leases ??= createRelayLeases(node, store, name, prefix)
-      if (!lifecycle.signal.aborted) {
-        withdrawGauges ??= node.observer.snapshot(`outbox-backlogs/${name}`, () =>
-          readOutboxGauges(database, path, runtime.clock.wallMs()),
-        )
-      }
+      if (!lifecycle.signal.aborted) withdrawGauges ??= publishBacklog(node, name, database)
       relaying ??= relayLoop({
         node,
         name,

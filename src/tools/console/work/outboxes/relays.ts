@@ -4,9 +4,7 @@
 
 import type { DatabaseStore } from '../../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
-import { hasTable } from '../../../../core/runtime/migrations/sql-target.ts'
-import { textOf } from '../../../../core/sql/join/runner.ts'
-import { readLeasePrefix } from '../../../../features/messaging/outbox/relay-lease.ts'
+import { findLeasePrefix } from '../../../../features/messaging/outbox/relay-lease.ts'
 import { findStore } from '../stores.ts'
 import type { WorkFact } from '../types.ts'
 
@@ -19,17 +17,6 @@ export interface Relays {
 /** Listing leases makes the engine scan all lease names. */
 const listEveryMs = 30_000
 const pagesMax = 20
-
-/** @returns `undefined` if no relay has ever started on this database. */
-async function findLeasePrefix(
-  node: HoldfastNode,
-  database: DatabaseStore,
-): Promise<string | undefined> {
-  if (!(await hasTable(database, 'holdfast_database'))) return undefined
-  const text = 'SELECT id FROM holdfast_database WHERE one = 1'
-  const [row] = (await database.run({ text, values: [] })).rows
-  return row && readLeasePrefix(node, database, textOf(row.id))
-}
 
 export function trackRelays(node: HoldfastNode, database: DatabaseStore): Relays {
   const { clock } = node.runtime

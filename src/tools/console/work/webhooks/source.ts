@@ -4,13 +4,13 @@
 
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore } from '../../../../core/ports/record-store.ts'
-import type { WatchedFamily } from '../../../../core/primitives/decision/attention/attention.ts'
 import { decisionSpace } from '../../../../core/primitives/decision/conditional-write.ts'
 import { decisions } from '../../../../core/primitives/decision/decision.ts'
 import { redriveRequest } from '../../../../core/primitives/decision/parked-decisions.ts'
 import type { Decision } from '../../../../core/primitives/decision/types.ts'
 import { discardEndedWebhook } from '../../../../features/messaging/webhook/discard.ts'
 import type { WebhookState } from '../../../../features/messaging/webhook/schedule.ts'
+import { watchedWebhooks } from '../../../../features/messaging/webhook/watched.ts'
 import { type WebhookEnd, webhookListing } from '../../../../features/messaging/webhook/worker.ts'
 import { type DecisionSource, withAttention } from '../decisions/attention.ts'
 import { parseKey } from '../decisions/entries.ts'
@@ -47,15 +47,6 @@ const statuses: readonly WorkStatus[] = [
   { status: 'delivered', tone: 'good', actions: ['discard'] },
   { status: 'discarded', tone: 'idle', actions: [] },
 ]
-
-const watched: WatchedFamily = {
-  prefix,
-  isPatient: true,
-  progressOf: ({ state: { reason, history, sinceMs } }: StoredWebhook) => ({
-    isParked: reason !== undefined,
-    activeAtMs: Math.max(sinceMs, history?.at(-1)?.atMs ?? 0),
-  }),
-}
 
 function toEntry(stored: StoredWebhook): WorkEntry {
   const { to, attempts, reason, history, answer: response } = stored.state
@@ -134,7 +125,12 @@ function toDetail(stored: StoredWebhook): WorkDetail {
 export async function openWebhookSource(node: HoldfastNode): Promise<WorkSource> {
   const records = await findStore(node, 'records')
   if (records === undefined) return emptySource(statuses)
-  return withAttention(createSource(node, records), { node, records, families: [watched], toEntry })
+  return withAttention(createSource(node, records), {
+    node,
+    records,
+    families: [watchedWebhooks],
+    toEntry,
+  })
 }
 
 function createSource(node: HoldfastNode, records: RecordStore): DecisionSource {
