@@ -25,7 +25,7 @@ const finding = (title: string) => page.locator(`[data-finding="${title}"]`)
 
 async function go(place: string): Promise<void> {
   await page.goto(`${origin}/admin/holdfast#/${place}`)
-  await page.locator(`[data-page=${place.split('/')[0]}][aria-current]`).waitFor()
+  await page.locator(`[data-page=${place.split(/[/?]/)[0]}][aria-current]`).waitFor()
 }
 
 /** Asked again, because the page changes while it is measured. */
