@@ -4,7 +4,6 @@
  */
 
 import type { RuleTarget } from '../../../../features/rules/types.ts'
-import type { WorkRef } from '../../work/types.ts'
 import { visibleText } from '../../work/visible-text.ts'
 import { isFailing, selectCaches } from '../caches/cache-list.ts'
 import { latestBySection, listReadErrors, readSections } from '../data/published.ts'
@@ -19,23 +18,10 @@ import { listOverrides } from '../rules/rule-list.ts'
 import { selectGuards, withOverrides } from '../services/guard-list.ts'
 import { describeProblem, isUnhealthy, selectServices, titleOf } from '../services/service-list.ts'
 import { selectOrphans, selectUnclaimable } from '../transactions/reported.ts'
+import type { Finding } from './finding.ts'
 import { interventionFindings } from './intervention-findings.ts'
 import { selectViolations } from './invariants.ts'
 import { upkeepFindings } from './upkeep-findings.ts'
-
-export interface Finding {
-  readonly tone: 'bad' | 'warn'
-  /** The impact, as a number and its label. */
-  readonly hurt: readonly [number: string, of: string]
-  readonly title: string
-  readonly why: string
-  /** What to do about it. */
-  readonly remedy?: string
-  /** A list of stored work, which takes the place of `at`. */
-  readonly work?: WorkRef & { readonly status?: string | undefined }
-  /** The page and object to link to. */
-  readonly at: readonly [page: string, id?: string]
-}
 
 /** Returns the most severe findings first. */
 export function collectFindings(

@@ -8,7 +8,8 @@ import type { QueryState } from '../data/commands.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { selectQueues } from '../queues/queue-list.ts'
 import { kinds as kindLabels } from '../work/kinds.ts'
-import { collectFindings, type Finding } from './findings.ts'
+import type { Finding } from './finding.ts'
+import { collectFindings } from './findings.ts'
 import { type StoreResults, storeFindings } from './store-findings.ts'
 
 export interface HealthInput {

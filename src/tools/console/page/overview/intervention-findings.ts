@@ -9,7 +9,7 @@ import { selectQueues } from '../queues/queue-list.ts'
 import { selectRollouts } from '../releases/release-list.ts'
 import { listOverrides, type Override } from '../rules/rule-list.ts'
 import { listDrains } from '../services/drains.ts'
-import type { Finding } from './findings.ts'
+import type { Finding } from './finding.ts'
 
 export function interventionFindings(view: ConsoleView, rules: readonly RuleTarget[]): Finding[] {
   const overrides = listOverrides(rules)

@@ -19,7 +19,7 @@ import { TransactionCounts, transactionNames } from '../transactions/transaction
 import { knownKinds, namesByKind, staleKinds } from '../work/requests.ts'
 import { Charts } from './charts.tsx'
 import { Events, Warnings } from './events.tsx'
-import type { Finding } from './findings.ts'
+import type { Finding } from './finding.ts'
 import { assessHealth } from './health.ts'
 import { selectChecks, titleOf } from './invariants.ts'
 import { Loads, selectLoads } from './stored-work.tsx'

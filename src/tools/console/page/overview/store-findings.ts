@@ -7,7 +7,7 @@ import type { KindNames } from '../../work/stored-work.ts'
 import type { WorkKind, WorkName } from '../../work/types.ts'
 import { formatCount, formatDuration, pluralize } from '../parts/quantity.tsx'
 import { kinds } from '../work/kinds.ts'
-import type { Finding } from './findings.ts'
+import type { Finding } from './finding.ts'
 
 /** What is known of each kind. An answer can have both an error and the last output. */
 export type StoreResults = Partial<

@@ -6,7 +6,7 @@ import { latestBySection, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { formatDuration } from '../parts/quantity.tsx'
 import { describeFailures, isLogOverdue, selectBackups } from '../settings/backup-list.ts'
-import type { Finding } from './findings.ts'
+import type { Finding } from './finding.ts'
 
 export function upkeepFindings(view: ConsoleView): Finding[] {
   return [...checkBackups(view), ...checkWorkloads(view)]
