@@ -32,7 +32,10 @@ export interface SqlObject {
 /** A lock that is waited for blocks the application's writes. */
 const lockWaitSeconds = 5
 
-/** Without the option `schema`, the guards of shards are beside their tables, in schemas that have no tables of Holdfast. */
+/**
+ * Without the option `schema`, the guards of shards are beside their tables, in schemas that have no tables of Holdfast. The name
+ * of a routine is always quoted, or the driver would replace it by the name that this release installs.
+ */
 const postgresObjects = `
 with home as (select coalesce(to_regnamespace(quote_ident(nullif(?, ''))), case when ? = '' then coalesce(
   (select relnamespace from pg_class where relname = 'holdfast' || '_migration' and pg_table_is_visible(oid)),
@@ -44,7 +47,7 @@ select 'trigger' as kind, tgname::text as name, format('%I on %s', tgname, tgrel
   relname::text as target, proname::text as body, is_home
 from pg_trigger join routines on routines.oid = tgfoid join pg_class c on c.oid = tgrelid where not tgisinternal and tgparentid = 0
 union all select case prokind when 'p' then 'procedure' else 'function' end, proname,
-  format('%I.%I(%s)', nspname, proname, pg_get_function_identity_arguments(oid)), '', prosrc, is_home from routines
+  format('%I."%s"(%s)', nspname, proname, pg_get_function_identity_arguments(oid)), '', prosrc, is_home from routines
 union all select case when relkind = 'S' then 'sequence' when relkind in ('v', 'm') then 'view' else 'table' end, relname,
   format('%I.%I', nspname, relname), '', case when relkind in ('v', 'm') then pg_get_viewdef(c.oid) else '' end,
   relnamespace = (select id from home)

@@ -247,16 +247,20 @@ export class RowFinder {
     table: string,
     column: string,
     [from, before]: readonly [string, string],
-    skip: (value: string) => string = (value) => `${value}\u0001`,
+    skip?: (value: string) => string,
   ): AsyncIterable<string> {
     const name = this.#byBytes(column)
-    const text = `select ${column} as found from holdfast_${table} where ${name} >= ? and ${name} < ? order by ${name} limit 1`
-    for (let next = from; ; ) {
-      const [{ found } = {}] = await selectTexts(this.#database, text, next, before)
+    // No character can be appended to get the next value, because a collation of MySQL may pad with spaces.
+    const text = `select ${column} as found from holdfast_${table}
+      where ${name} >= ? and ${name} > ? and ${name} < ? order by ${name} limit 1`
+    let least = from
+    let last = ''
+    for (;;) {
+      const [{ found } = {}] = await selectTexts(this.#database, text, least, last, before)
       if (found === undefined) return
       yield found
-      // A value in an unexpected form must not send the scan back.
-      next = skip(found) > found ? skip(found) : `${found}\u0001`
+      last = found
+      least = skip?.(found) ?? from
     }
   }
 }

@@ -74,7 +74,7 @@ export function command(words: readonly string[], input: string | Buffer = '', e
   return new Promise<{ code: unknown; output: string }>((resolve) => {
     const options = { env: { ...process.env, ...env } }
     const child = execFile(process.execPath, [cli, ...words], options, (error, stdout, stderr) =>
-      resolve({ code: error?.code ?? 0, output: stdout + stderr }),
+      resolve({ code: error ? (error.code ?? error.signal) : 0, output: stdout + stderr }),
     )
     child.stdin?.end(input)
   })

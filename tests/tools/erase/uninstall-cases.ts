@@ -12,8 +12,9 @@ const catalogs = {
   sqlite: ["SELECT name FROM sqlite_master WHERE type = 'trigger'"],
   postgres: [
     "SELECT proname FROM pg_proc WHERE pronamespace = 'public'::regnamespace",
-    'SELECT tgname FROM pg_trigger WHERE NOT tgisinternal',
-    "SELECT relname FROM pg_class WHERE relkind = 'S'",
+    `SELECT tgname FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid
+      WHERE NOT tgisinternal AND relnamespace = 'public'::regnamespace`,
+    "SELECT relname FROM pg_class WHERE relkind = 'S' AND relnamespace = 'public'::regnamespace",
   ],
   mysql: [
     'SELECT routine_name FROM information_schema.routines WHERE routine_schema = DATABASE()',

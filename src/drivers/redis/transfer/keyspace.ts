@@ -27,6 +27,7 @@ export function redisKeyspace(
     )
     const owners = `:${scopeOf(namespace, joinedNamesSpace)}}`
     function isOwn(key: string): boolean {
+      if (key.startsWith(`{${namespace}:rates}saved:`)) return true
       if (!isNamespaceKey(namespace, key) || markers.includes(key) || key.includes(owners))
         return false
       // Every key of a queue or topic has a part after its hash tag.
