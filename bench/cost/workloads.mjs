@@ -22,10 +22,15 @@ export function untilHandled(send) {
   }
 }
 
-const jobsOf = (count) => async (node, load) => {
+const grouped = (id) => ({ group: `tenant-${id % 100}` })
+const tagged = (id) => ({ tags: { order: `${id}`, kind: 'mail' } })
+
+const jobsOf = (count, optionsOf, definition) => async (node, load) => {
   const { job } = await load('jobs')
-  const jobs = Array.from({ length: count }, (_, index) => job(node, `job-${index}`))
-  const { call, handled } = untilHandled((id) => jobs[id % count].begin({ id, body }))
+  const jobs = Array.from({ length: count }, (_, index) => job(node, `job-${index}`, definition))
+  const { call, handled } = untilHandled((id) =>
+    jobs[id % count].begin({ id, body }, optionsOf?.(id)),
+  )
   for (const one of jobs) one.consume(({ id }) => handled(id), { concurrency: 16 })
   return call
 }
@@ -98,6 +103,12 @@ export const workloads = {
   'jobs, Redis': { callers: 16, waves: 12, open: jobsOf(1) },
   'jobs of 50 names, Redis': { callers: 32, waves: 4, open: jobsOf(50) },
   'realistic jobs, Redis': { callers: 64, waves: 2, open: realisticJobs },
+  'jobs, one at a time, Redis': { callers: 1, waves: 40, open: jobsOf(1) },
+  'jobs with tags, Redis': { callers: 16, waves: 8, open: jobsOf(1, tagged) },
+  'jobs in groups, Redis': { callers: 32, waves: 4, open: jobsOf(1, grouped) },
+  'jobs in limited groups, Redis': { callers: 32, waves: 3, open: jobsOf(1, grouped, { groups: { permits: 2 } }) },
+  'workflows, one at a time, Redis': { callers: 1, waves: 8, open: workflows },
+  'workflows, 64 at once, Redis': { callers: 64, waves: 1, open: workflows },
   'jobs, Postgres': { callers: 16, waves: 6, open: jobsOf(1) },
   'realistic jobs, Postgres': { callers: 64, waves: 1, open: realisticJobs },
   'workflows, one at a time, Postgres': { callers: 1, waves: 5, open: workflows },

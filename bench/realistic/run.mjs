@@ -3,7 +3,7 @@
  * at its highest rate. Then all run at half the rate of the slowest, or only at `--rate`, for latency and memory. A figure is the
  * median of alternating rounds, after one that warms up. The peers need Node 22 or later.
  *
- *   node bench/realistic/run.mjs [--only REGEXP] [--rounds 3] [--seconds 5] [--rate JOBS_PER_SECOND]
+ *   node bench/realistic/run.mjs [--only REGEXP] [--rounds 3] [--seconds 5] [--rate JOBS_PER_SECOND | --saturated-only]
  */
 import { parseArgs } from 'node:util'
 import { record } from '../headline/results.mjs'
@@ -12,8 +12,14 @@ import { contestants } from './contestants.mjs'
 import { deploy } from './deployment.mjs'
 
 const text = (value) => ({ type: 'string', default: value })
-const { only, rounds, seconds, rate } = parseArgs({
-  options: { only: text(''), rounds: text('3'), seconds: text('5'), rate: text('') },
+const { only, rounds, seconds, rate, ...flags } = parseArgs({
+  options: {
+    only: text(''),
+    rounds: text('3'),
+    seconds: text('5'),
+    rate: text(''),
+    'saturated-only': { type: 'boolean' },
+  },
 }).values
 
 async function mediansOf(deployments, round) {
@@ -60,6 +66,7 @@ for (const [engine, ofEngine] of Object.entries(contestants)) {
   const saturated = rate
     ? []
     : await compare(engine, names, 'saturated', (one, s) => one.saturate(s))
+  if (flags['saturated-only']) continue
   const perSecond = Number(rate) || Math.min(...saturated.map((one) => one.perSecond)) / 2
   await compare(engine, names, 'steady', (one, s) => one.runAtRate(s, perSecond))
 }
