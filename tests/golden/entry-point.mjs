@@ -1,5 +1,5 @@
 /** Finds an entry point among the single modules of a built checkout, whether this one or a release. */
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
@@ -10,6 +10,10 @@ export function entryPoint(build, name) {
 }
 
 export const importEntry = (build, name) => import(pathToFileURL(entryPoint(build, name)).href)
+
+/** The file of the command `holdfast`. */
+export const commandOf = (build) =>
+  join(build, JSON.parse(readFileSync(join(build, 'package.json'), 'utf8')).bin.holdfast)
 
 /** A line for a program that is given as text. */
 export const importOfEntries = `import { importEntry } from '${import.meta.url}'`

@@ -1,13 +1,12 @@
 /** Tables and routines across releases: an upgraded store equals a new one, and the previous release works on both. */
 
 import { spawnSync } from 'node:child_process'
-import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { migrate, pendingMigrations } from '../../../src/api/migrations.ts'
 import { engineSuiteWith } from '../../../src/api/testing/engines.ts'
 import { end, ids, newJob, takeOf } from '../../drivers/mysql-family/jobs.ts'
 import { loadDump } from '../../golden/dumps.mjs'
-import { importEntry } from '../../golden/entry-point.mjs'
+import { commandOf, importEntry } from '../../golden/entry-point.mjs'
 import { expectedOf } from '../../golden/expected.mjs'
 import { kindsOf } from '../../golden/program/kinds.mjs'
 import {
@@ -28,7 +27,7 @@ const [previousVersion, previousCommit] = Object.entries(releases).at(-1)
 const previous = () => builtRelease(previousCommit)
 
 function migrateWith(build: string, ...args: string[]) {
-  const main = join(build, 'dist/tools/cli/main.js')
+  const main = commandOf(build)
   const { status, stdout, stderr } = spawnSync(process.execPath, [main, 'migrate', ...args], {
     encoding: 'utf8',
   })
