@@ -87,18 +87,7 @@ it('SG-4: the console has the same actions, and shows what came of them', async 
 
 it('what is no request, or comes from another site, changes nothing', async () => {
   const send = async (input: unknown, headers = {}) =>
-    (
-      await system.post(
-        '/api/console/ask',
-        {
-          instance: 'post-1',
-          name: 'work/call',
-          input: { method: 'act', args: [input] },
-          timeoutMs: 30_000,
-        },
-        headers,
-      )
-    ).body
+    (await system.post('/api/console/work/act', input, headers)).body
   const request = { kind: 'saga', action: 'retry', name: 'card', ids: ['nobody'] }
   expect(JSON.stringify(await send(request))).toContain('it is no longer stored')
   for (const input of [null, { ...request, action: 'pause' }]) {
