@@ -9,6 +9,7 @@ import { DatabaseSync } from '@photostructure/sqlite'
 import * as kit from 'holdfast/testing/engines'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
+import { commandOf } from './entry-point.mjs'
 
 export const project = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -124,7 +125,7 @@ export async function runProgram(build, mode, store, request = {}) {
  */
 export async function writeStore(build, store, release, webhookPort, options) {
   if (['sqlite', 'postgres', 'mariadb', 'mysql'].includes(store.engine)) {
-    const command = [join(build, 'dist/tools/cli/main.js'), 'tables', store.engine]
+    const command = [commandOf(build), 'tables', store.engine]
     await runSql(store, appTables + execFileSync(process.execPath, command, { encoding: 'utf8' }))
   }
   const facts = await runProgram(build, 'write', store, { release, webhookPort, options })

@@ -40,8 +40,8 @@ export const once = [
     'lost-claim-forgets-progress',
     'idempotency',
     `${keys}/idempotent-keys.ts`,
-    'saved: before?.saved,',
-    '',
+    'keyRequest.saved : before.saved,',
+    'keyRequest.saved : undefined,',
     'a new attempt begins from the start, whatever the last one had saved',
   ),
   mutant(

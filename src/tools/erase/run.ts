@@ -44,7 +44,7 @@ const remedies: Partial<Record<NodePort, string>> = {
   queues: 'let the consumers empty the queues, and discard the dead letters',
 }
 
-const outOfReach: ErasureReport['outOfReach'] = [
+const notCovered: ErasureReport['notCovered'] = [
   {
     what: "backups, and the engine's own logs and free space",
     remedy: 'keep them for a limited time, and erase again after a restore',
@@ -68,7 +68,7 @@ export async function runErasure(node: HoldfastNode, options: RunOptions): Promi
     await engines.inEach(listKeys)
     return {
       ...erasure.result(),
-      outOfReach: [...outOfReach, ...(await engines.oldCopies())],
+      notCovered: [...notCovered, ...(await engines.oldCopies())],
       engines: engines.names,
     }
   } finally {
@@ -154,7 +154,7 @@ class Engines {
   }
 
   /** `holdfast move` leaves the data in its source. */
-  async oldCopies(): Promise<ErasureReport['outOfReach']> {
+  async oldCopies(): Promise<ErasureReport['notCovered']> {
     const sources = new Set<string>()
     await this.inEach(async (_, store) => {
       for (const mark of Object.values(parseMark(await store.readMark()).ports))

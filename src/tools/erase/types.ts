@@ -18,7 +18,7 @@ export interface EraseOptions extends Waiting {
 
 /** What `erase` has found and done. It holds none of the values. */
 export interface ErasureReport {
-  /** Whether nothing remains, and everything could be searched. It says nothing about `outOfReach`. */
+  /** Whether nothing remains, and everything could be searched. It says nothing about `notCovered`. */
   readonly isClean: boolean
   /** One for each feature and name that had a value. */
   readonly findings: readonly ErasureFinding[]
@@ -29,7 +29,7 @@ export interface ErasureReport {
     readonly remedy: string
   }[]
   /** Copies that may exist where no erasure looks, such as backups. */
-  readonly outOfReach: readonly { readonly what: string; readonly remedy: string }[]
+  readonly notCovered: readonly { readonly what: string; readonly remedy: string }[]
   /** The engine that was searched for each port, such as `{ cache: 'redis' }`. */
   readonly engines: Readonly<Record<string, string>>
 }

@@ -1,9 +1,9 @@
 /**
  * A data folder of the last release opens, and its transactions end, wherever that release was killed.
  */
-import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { isAlive, type RunningShop, shops, until } from '../../examples/shop/running-shop.ts'
+import { commandOf } from '../entry-point.mjs'
 import { builtRelease, releases } from '../stores.mjs'
 
 const house = shops()
@@ -21,12 +21,7 @@ const balance = async (shop: RunningShop) => (await shop.get('/api/accounts/u2')
 it('finishes the orders and the gift card transfer of the last release', async () => {
   const release = builtRelease(Object.values(releases).at(-1))
   const dataFolder = house.freshFolder()
-  const command = [
-    process.execPath,
-    join(release, 'dist/tools/cli/main.js'),
-    'up',
-    'build/shop/plan.js',
-  ]
+  const command = [process.execPath, commandOf(release), 'up', 'build/shop/plan.js']
   const old = await house.startShop({ command, cwd: release, dataFolder, flags, readyMaxMs })
   const pause = (name: string) => old.post(`/api/processes/${name}/kill`, { signal: 'SIGSTOP' })
   const opening = await balance(old)

@@ -490,7 +490,7 @@ export const withoutCase: Record<string, readonly string[]> = {
     'fencing',
     'the console',
   ],
-  'their data is in files, in memory or in databases of the user, which the report calls out of reach':
+  'their data is in files, in memory or in databases of the user, which the report calls not covered':
     [
       'backups',
       'logs',

@@ -183,7 +183,7 @@ for (const engine of engines) {
         expect({ ...after, routines: [] }).toEqual({ ...expected, routines: [] })
         // A function with a fixed name is in both, and must end as in a new store.
         const routines = new Map(
-          [...before.routines, ...expected.routines].map((one) => [one.name, one]),
+          [...expected.routines, ...before.routines].map((one) => [one.name, one]),
         )
         expect(new Map(after.routines.map((one) => [one.name, one]))).toEqual(routines)
         expect(await pendingMigrations(driver)).toEqual([])

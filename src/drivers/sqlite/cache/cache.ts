@@ -92,7 +92,9 @@ const bind = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, p
 export function sqliteCacheEngine(
   file: SqlFile,
   { runtime, namespace, durability }: SqliteCacheOptions,
-): Required<Omit<CacheEngine, 'readOne' | 'hasLaggingLog' | 'pollPosition' | 'servers' | 'serverOf'>> {
+): Required<
+  Omit<CacheEngine, 'readOne' | 'hasLaggingLog' | 'pollPosition' | 'servers' | 'serverOf'>
+> {
   const readClock = createDueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
 

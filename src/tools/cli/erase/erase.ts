@@ -66,7 +66,7 @@ function formatReport(report: ErasureReport, isConfirmed: boolean): readonly str
   }
   for (const { what, reason, remedy } of report.unsearched)
     lines.push(`not searched: ${what}: ${reason}; ${remedy}`)
-  for (const { what, remedy } of report.outOfReach) lines.push(`out of reach: ${what}; ${remedy}`)
+  for (const { what, remedy } of report.notCovered) lines.push(`not covered: ${what}; ${remedy}`)
   return [...lines, `searched: ${formatEngines(report)}`, verdictOf(report, isConfirmed)]
 }
 

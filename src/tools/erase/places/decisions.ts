@@ -13,7 +13,7 @@ import { discardEndedWebhook } from '../../../features/messaging/webhook/discard
 import { discardTransaction } from '../../../features/transactions/find-transactions/discard.ts'
 import type { Item } from '../erasure.ts'
 import { expiring, keptId, type Obstacle, unfinishedWork } from '../reasons.ts'
-import type { Change, Match } from './record-rules.ts'
+import type { Change, Match } from './record-rule.ts'
 
 const transactions = ['saga', 'commit', 'choreography']
 const halfMessages = ['half-message', 'checked-message']

@@ -89,7 +89,13 @@ class JobErasure {
     if (erased && !hasEnded(job.status)) return 'found'
     const erasure = this.#erasure
     return erasure.search([
-      ...[id, group, uniqueKey, forkOf, parent?.id ?? '', JSON.stringify(tags), ...keys],
+      id,
+      group,
+      uniqueKey,
+      forkOf,
+      parent?.id ?? '',
+      JSON.stringify(tags),
+      ...keys,
       erasure.decrypt({ stored: job.input, place: inputPlace(this.#name, id, meta) }),
       erasure.decrypt({ stored: job.result, place: ['job', this.#name, id, 'result'] }),
       erasure.decrypt({ stored: job.progress, place: ['job', this.#name, id, 'progress'] }),

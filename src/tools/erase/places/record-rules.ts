@@ -2,7 +2,6 @@
  * What an erasure does with the records of each space. A space without a rule of its own is searched, and left as it is.
  */
 import { entrySpacePrefix } from '../../../core/ports/data/entry-store.ts'
-import type { RecordStore, StoredRecord } from '../../../core/ports/record-store.ts'
 import { additionSpace } from '../../../core/ports/transfer/move-mark.ts'
 import { decisionSpace } from '../../../core/primitives/decision/conditional-write.ts'
 import { indexSpace } from '../../../core/primitives/decision/status-index/format.ts'
@@ -13,27 +12,11 @@ import {
   encodeKey,
   type StoredResponse,
 } from '../../../features/transactions/idempotency/key-record.ts'
-import type { Erasure, Item } from '../erasure.ts'
+import type { Item } from '../erasure.ts'
 import { immutable, inUse, keptId, type Obstacle, unfinished, unfinishedWork } from '../reasons.ts'
 import { describeDecision, treatDecision, treatSagaInput } from './decisions.ts'
 import { waitingMessage } from './messages.ts'
-
-export interface Match {
-  readonly erasure: Erasure
-  readonly records: RecordStore
-  readonly space: string
-  readonly record: StoredRecord
-}
-
-/** A deletion or a new value, which are written by version, or a change that checks versions itself. */
-export type Change = { readonly value: string | undefined } | { run(): Promise<unknown> }
-
-export interface RecordRule {
-  describe(space: string, key: string): Item
-  /** The part of a value that users have written. */
-  payloadOf(value: string): string
-  treat(match: Match): Promise<Change | Obstacle> | Change | Obstacle
-}
+import type { Change, Match, RecordRule } from './record-rule.ts'
 
 /** The work was done, so a repeat must neither run nor hear that it had no effect. Release 0.6 reads this, too. */
 export const erasedResponse: StoredResponse = {

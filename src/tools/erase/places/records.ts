@@ -10,7 +10,8 @@ import type { Attempt, Erasure } from '../erasure.ts'
 import type { Verdict } from '../matching/matcher.ts'
 import { keptId, type Obstacle } from '../reasons.ts'
 import { forEachName } from './for-each-name.ts'
-import { type Change, type RecordRule, ruleOf, sortSpaces } from './record-rules.ts'
+import type { Change, RecordRule } from './record-rule.ts'
+import { ruleOf, sortSpaces } from './record-rules.ts'
 
 export async function eraseInRecords(
   erasure: Erasure,
