@@ -69,6 +69,7 @@ export interface Transfer {
 
 /** All keys of a namespace, for `holdfast uninstall`. */
 export interface Keyspace {
+  /** Scans the server, so its cost grows with all keys there. */
   count(): Promise<number>
   /** Safe to repeat after a crash. The mark of a move goes last. */
   delete(): Promise<void>
