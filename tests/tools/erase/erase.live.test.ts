@@ -180,7 +180,8 @@ describe('holdfast erase', () => {
     await cache(node, 'users', { freshMs: 600_000, outbox: false, load: () => 1 }).set(text, 1)
     const words = ['erase', '--store', path]
 
-    const listing = await command([...words, '--text', 'Lee, Ann', '--text', text])
+    const ports = ['--sessions', path, '--stores', path]
+    const listing = await command([...words, ...ports, '--text', 'Lee, Ann', '--text', text])
     expect(listing.code).toBe(1)
     expect(listing.output).toContain('store "[hidden]": 1 found\n  1 can be erased')
     expect(listing.output).not.toMatch(/Lee|ann@/)

@@ -48,25 +48,31 @@ async function openEngines(values: StoreValues) {
   const { engine, namespace, store = process.env.HOLDFAST_STORE || undefined } = values
   if (engine === undefined) {
     const { driver, namespaces } = await open('the store', store ?? defaultFile(namespace), values)
-    return { drivers: { otherwise: driver }, found: await namespaces() }
+    return { drivers: { otherwise: driver }, found: await namespaces(), url: store }
   }
   if (values.store !== undefined) {
     throw new InvalidArgumentError('a store and --engine were given; expected one of them')
   }
   const drivers = await loadEngines({ engine, file: undefined })
   const found = namespace === undefined && drivers.otherwise && listNamespaces(drivers.otherwise)
-  return { drivers, found: (await found) || [] }
+  return { drivers, found: (await found) || [], url: undefined }
 }
 
 export async function openNode(values: StoreValues): Promise<HoldfastNode> {
-  const { drivers, found } = await openEngines(values)
+  const { drivers, found, url } = await openEngines(values)
   const allNamespaces = new Set(found)
+  // Ports on one engine share its driver. Otherwise a command would read that engine once for each.
+  const byUrl = new Map<string, Driver<never>>()
+  if (url !== undefined && drivers.otherwise !== undefined) byUrl.set(url, drivers.otherwise)
   for (const port of modulePorts) {
-    const url = values[port]
-    if (url === undefined) continue
-    const { driver, namespaces } = await open(`--${port}`, url, values)
-    for (const name of await namespaces()) allNamespaces.add(name)
-    Object.assign(drivers, { [port]: driver })
+    const portUrl = values[port]
+    if (portUrl === undefined) continue
+    if (!byUrl.has(portUrl)) {
+      const { driver, namespaces } = await open(`--${port}`, portUrl, values)
+      for (const name of await namespaces()) allNamespaces.add(name)
+      byUrl.set(portUrl, driver)
+    }
+    Object.assign(drivers, { [port]: byUrl.get(portUrl) })
   }
   const namespace = chooseNamespace(values.namespace, [...allNamespaces])
   return commandNode({ namespace, secrets: readEnvSecrets(), ...drivers })
