@@ -10,6 +10,7 @@ import { scopeOf } from '../../drivers/shared/names.ts'
 import { digestOf } from '../../features/sharding/guard/settings.ts'
 import { formatList, requireStopped } from '../move/checks.ts'
 import { listFeeds } from '../move/read-models.ts'
+import { findPlacedPorts } from '../move/record-ports.ts'
 import { allKinds, listNames, type Store } from '../move/store.ts'
 import { dropObjects, listObjects, objectKinds, type SqlObject, selectTexts } from './catalog.ts'
 import { equal, RowFinder } from './namespace-rows.ts'
@@ -41,6 +42,8 @@ export interface Plan {
   readonly steps: (() => Promise<void>)[]
   /** What looks like Holdfast's, and stays. */
   readonly kept: string[]
+  /** What the store knows to be on another engine. */
+  readonly elsewhere: string[]
   /** Why it must not run. */
   readonly refusals: string[]
   /** It refuses too, unless the operator gives the work up. */
@@ -65,6 +68,7 @@ export class Planner {
     removed: [],
     steps: [],
     kept: [],
+    elsewhere: [],
     refusals: [],
     unfinished: [],
     namespaces: [],
@@ -90,6 +94,8 @@ export class Planner {
       if (store && !this.#target.isFile) await this.#checkProcesses(store, name)
       const unfinished = store ? await findUnfinished(store) : []
       plan.unfinished.push(...unfinished.map((what) => `${what} in "${name}"`))
+      const placed = store ? await findPlacedPorts(store) : []
+      if (placed.length > 0) plan.elsewhere.push(`the ${placed.join(', ')} of "${name}"`)
       if (store?.keyspace) await this.#planKeys(store, name)
       else if (tables && namespace !== undefined) await this.#planRows(tables, store, name)
     }

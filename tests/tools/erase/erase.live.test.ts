@@ -4,8 +4,9 @@ import { cache, sessions, store } from '../../../src/api/data.ts'
 import { memcached } from '../../../src/api/drivers/memcached.ts'
 import { sqlite } from '../../../src/api/drivers/sqlite.ts'
 import { job } from '../../../src/api/jobs.ts'
+import { queue } from '../../../src/api/messaging.ts'
 import { engineSuiteWith } from '../../../src/api/testing/engines.ts'
-import { type ErasureReport, erase } from '../../../src/index.ts'
+import { type ErasureReport, erase, refuse } from '../../../src/index.ts'
 import { probes } from '../../contract/harness/plan.ts'
 import { serverNames, stopServers } from '../../contract/harness/servers.ts'
 import { ann, command, engines, joann, newStore, nodeOn, startApplication } from './application.ts'
@@ -86,6 +87,26 @@ for (const engine of engines) {
       },
     )
 
+    it('delivers no dead letter that waits behind an erased one', async () => {
+      const node = nodeOn(await newStore(engine))
+      const mails = queue(node, 'mails')
+      const delivered = []
+      mails.consume(({ n }) => (n === 0 ? refuse('bounced') : void delivered.push(n)))
+      await node.start()
+      for (let n = 0; n < 20; n++) await mails.send({ n, text }, { id: `m${n}`, key: 'customer' })
+      await expect.poll(async () => (await mails.stats()).dead, { timeout: 30_000 }).toBe(20)
+      const report = await erase(node, { text, confirm: true })
+      expect(report).toMatchObject({ isClean: true, findings: [{ found: 20, erased: 20 }] })
+      expect(delivered).toEqual([])
+    })
+
+    it('finds a namespace with a colon that has only a queue, and no other', async () => {
+      const url = await newStore(engine)
+      await queue(nodeOn(url, { namespace: 'shop:eu' }), 'mails').send(text)
+      const { output } = await command(['erase', '--store', url, '--text', text])
+      expect(output).toContain('queue "mails": 1 found')
+    })
+
     // The others are in `volume.long.test.ts`.
     if (engine === 'sqlite' || engine === 'postgres') uninstallCases(engine)
 
@@ -132,6 +153,8 @@ describe('erase', () => {
     expect((await erase(nodeOn(path), { text })).unsearched).toMatchObject([
       { what: 'the port sessions' },
     ])
+    const plan = await command(['uninstall', '--namespace', 'shop', '--store', path])
+    expect(plan.output).toContain('keep the sessions of "shop" on another engine')
     expect(summary(await erase(node, { text, confirm: true }))).toEqual({
       'session logins': 'erased',
     })
@@ -192,13 +215,18 @@ describe('holdfast erase', () => {
     expect(done.code).toBe(0)
     expect(JSON.parse(done.output).findings).toMatchObject([{ erased: 1 }, { erased: 1 }])
 
+    // The store is empty now, and would be refused for having no namespace.
+    words.push('--namespace', 'shop')
     const refusals = await Promise.all([
       command([...words, '--text', ' ']),
       command([...words, '--text', 'Ann', 'Lee']),
       command(words, '\n'),
       command(words, Buffer.from([0xd5, 0xc5, 0xc8, 0xfd])),
+      command(words, `"${text}"\n`),
+      command(words, `${text},13800138000\n`),
+      command(words, `Email\r\n${text}\r\n`),
     ])
-    expect(refusals.map(({ code }) => code)).toEqual([2, 2, 2, 2])
-    expect(refusals[1].output).not.toContain('Lee')
+    expect(refusals.map(({ code }) => code)).toEqual([2, 2, 2, 2, 2, 2, 2])
+    expect(refusals.map(({ output }) => output).join()).not.toMatch(/Lee|ann@/)
   })
 })

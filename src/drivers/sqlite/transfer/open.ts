@@ -5,7 +5,7 @@
 import type { TransferContext } from '../../../core/ports/driver.ts'
 import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
-import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
+import { isOwnersScope, namespaceOfScope } from '../../shared/connection/namespaces.ts'
 import {
   clearSql,
   clearSqlCache,
@@ -82,7 +82,10 @@ export async function sqliteTransfer(path: string, context: TransferContext): Pr
 
 async function listNamespaces({ query, queryIfExists }: SqlStore): Promise<readonly string[]> {
   const spaces = await query('SELECT DISTINCT space FROM holdfast_document')
-  const namespaces = spaces.flatMap(({ space }) => namespaceOfScope(String(space)) ?? [])
+  const namespaces = spaces
+    .map(({ space }) => String(space))
+    .filter((space) => !isOwnersScope(space))
+    .flatMap((space) => namespaceOfScope(space) ?? [])
   for (const table of ['holdfast_queue', 'holdfast_log', 'holdfast_job_name']) {
     const rows = await queryIfExists(table, `SELECT DISTINCT namespace FROM ${table}`)
     namespaces.push(...rows.map(({ namespace }) => String(namespace)))

@@ -47,7 +47,24 @@ function parseLines(bytes: Uint8Array): readonly string[] {
   const text = new TextDecoder(encoding).decode(bytes)
   if (text.includes('\uFFFD') || text.includes('\0'))
     throw new InvalidArgumentError('standard input is in another encoding; expected UTF-8')
-  return text.split(/[\r\n]+/).filter((line) => line.trim() !== '')
+  const lines = text.split(/[\r\n]+/).filter((line) => line.trim() !== '')
+  requireNoTable(lines)
+  return lines
+}
+
+const columnName = /^(e-?mail|phone|mobile|name|address|value|邮箱|电话|手机号?|姓名|地址)$/i
+
+/** A row of a table would match nothing, and the name of a column would match everybody's data. */
+function requireNoTable(lines: readonly string[]): void {
+  const index = lines.findIndex((line) => {
+    const isQuoted = line.startsWith('"') && line.trimEnd().endsWith('"')
+    const hasColumns = line.trim().includes('\t') || (line.includes('@') && /[,;]/.test(line))
+    return isQuoted || hasColumns || columnName.test(line.trim())
+  })
+  if (index === -1) return
+  throw new InvalidArgumentError(
+    `value ${index + 1} of standard input looks like a header or row of a table; expected one value a line, without quotes. If it is meant literally, pass it as --text`,
+  )
 }
 
 function formatReport(report: ErasureReport, isConfirmed: boolean): readonly string[] {

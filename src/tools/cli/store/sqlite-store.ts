@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { shownValue } from '../../../core/options/arguments.ts'
 import { loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
-import { namespaceOfScope } from '../../../drivers/shared/connection/namespaces.ts'
+import { isOwnersScope, namespaceOfScope } from '../../../drivers/shared/connection/namespaces.ts'
 
 const folder = '.holdfast'
 
@@ -46,7 +46,7 @@ export function listSqliteNamespaces(path: string): readonly string[] | undefine
     const leases = tables.includes('holdfast_lease_holder')
       ? queryNames('SELECT DISTINCT key AS name FROM holdfast_lease_holder')
       : []
-    const scopes = [...spaces, ...leases]
+    const scopes = [...spaces.filter((space) => !isOwnersScope(space)), ...leases]
     return [...new Set([...listed, ...scopes.flatMap((space) => namespaceOfScope(space) ?? [])])]
   } finally {
     database.close()

@@ -47,6 +47,10 @@ export async function runUninstall(values: UninstallValues): Promise<number> {
       const plan = await new Planner(target, { runtime, namespace, watchMs, waiting }).plan()
       plans.push(plan)
       printPlan(target.place, plan, namespace)
+      for (const what of stores.size === 1 ? plan.elsewhere : [])
+        printLine(
+          `  keep ${what} on another engine; to remove them too, name that as a further --store`,
+        )
     }
     return await carryOut(plans, values)
   } finally {

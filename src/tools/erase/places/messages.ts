@@ -7,6 +7,7 @@ import type { LogItem } from '../../../core/ports/transfer/log-items.ts'
 import type { QueueItem } from '../../../core/ports/transfer/queue-items.ts'
 import { listNames, readItems, type Store } from '../../move/store.ts'
 import type { Attempt, Erasure } from '../erasure.ts'
+import type { Verdict } from '../matching/matcher.ts'
 import { keptId, unfinished } from '../reasons.ts'
 import { forEachName } from './for-each-name.ts'
 
@@ -32,6 +33,8 @@ export async function eraseInQueues(erasure: Erasure, store: Store): Promise<voi
   await forEachName(erasure, 'queues', await listNames(store, 'queues'), async (name) => {
     const place = ['queue', baseQueueName(name)]
     if (await erasure.isForeign(place)) return
+    /** The verdicts of the dead letters that are not clean, by id, with the position of the id's oldest letter. */
+    const letters = new Map<string, { position: number; readonly verdicts: Verdict[] }>()
     for await (const item of readItems<QueueItem>(store, 'queues', name)) {
       if (item.type === 'queue') continue
       const { id } = item
@@ -41,12 +44,21 @@ export async function eraseInQueues(erasure: Erasure, store: Store): Promise<voi
       }
       const reason = { stored: item.letter?.reason, place: ['reason', baseQueueName(name)] }
       const verdict = erasure.search([...textsOf(erasure, place, item), erasure.decrypt(reason)])
+      if (item.letter === undefined) {
+        await erasure.handle({ feature: 'queue', name, id }, verdict, waitingMessage)
+      } else if (verdict !== 'absent') {
+        const ofId = letters.get(id) ?? { position: item.letter.position, verdicts: [] }
+        ofId.position = Math.min(ofId.position, item.letter.position)
+        ofId.verdicts.push(verdict)
+        letters.set(id, ofId)
+      }
+    }
+    // Newest first, because a discard releases the letters that wait behind it, and those would be delivered.
+    const newestFirst = [...letters].sort(([, one], [, other]) => other.position - one.position)
+    for (const [id, { verdicts }] of newestFirst) {
       const discard = async () => () => discardLetters(erasure, name, id)
-      await erasure.handle(
-        { feature: 'queue', name, id },
-        verdict,
-        item.state === 'dead' ? discard : waitingMessage,
-      )
+      for (const verdict of verdicts)
+        await erasure.handle({ feature: 'queue', name, id }, verdict, discard)
     }
   })
 }

@@ -44,6 +44,8 @@ interface TableRule {
   readonly feature: string
   /** Further columns for `treat`. */
   readonly columns?: readonly string[]
+  /** For rows that go on when an earlier one is deleted. */
+  readonly isNewestFirst?: boolean
   /** @returns the new value, `undefined` to delete the row, or what keeps it. */
   treat(row: Row): Promise<string | undefined | Obstacle> | string | undefined | Obstacle
 }
@@ -77,6 +79,7 @@ const rules: Readonly<Record<string, TableRule>> = {
 const outboxRule: TableRule = {
   feature: 'outbox',
   columns: ['reason'],
+  isNewestFirst: true,
   treat: ({ columns: [reason] }) =>
     reason === '' ? unfinished('let the relay send it, and erase again') : undefined,
 }
@@ -154,13 +157,19 @@ async function eraseInColumn(
     if (!(await hasTable(database, column.table))) return
     const extra = (rule.columns ?? []).map((name) => `t.${name}`)
     const expressions = [`t.${column.column}`, ...extra, ...column.names]
+    const postponed: RowErasure[] = []
     for await (const row of tableRows(database, column, expressions)) {
       const [stored = '', ...rest] = row.texts
       const place = column.placeOf(...rest.slice(extra.length))
       if (place === undefined) continue
       const columns = rest.slice(0, extra.length)
-      await eraseInRow(erasure, database, column, rule, { key: row.key, stored, place, columns })
+      const storedRow = { key: row.key, stored, place, columns }
+      const eraseRow = await searchRow(erasure, database, column, rule, storedRow)
+      if (eraseRow === undefined) continue
+      if (rule.isNewestFirst) postponed.push(eraseRow)
+      else await eraseRow()
     }
+    for (const eraseRow of postponed.reverse()) await eraseRow()
   })
 }
 
@@ -169,21 +178,24 @@ interface StoredRow extends Pick<Row, 'place' | 'columns'> {
   readonly stored: string
 }
 
-async function eraseInRow(
+type RowErasure = () => Promise<void>
+
+/** @returns `undefined` if the row holds no value. */
+async function searchRow(
   erasure: Erasure,
   database: DatabaseStore,
   column: ValueColumn,
   rule: TableRule,
   { key, stored, place, columns }: StoredRow,
-): Promise<void> {
+): Promise<RowErasure | undefined> {
   const { node, matcher } = erasure
   const { name, id } = describeRow(node.namespace, place)
   const text = erasure.decrypt({ stored, place })
   const verdict = erasure.search([id, text, ...otherTexts(erasure, { stored, place, columns })])
   // The rows of two-phase commits have no namespace, so another secret means another owner.
   const isOthers = verdict === 'unreadable' && place[0] === 'branch'
-  if (verdict === 'absent' || isOthers || (await erasure.isForeign(place))) return
-  await erasure.handle({ feature: rule.feature, name, id }, verdict, async () => {
+  if (verdict === 'absent' || isOthers || (await erasure.isForeign(place))) return undefined
+  const treat = async () => {
     const next = await rule.treat({ erasure, name, place, text: text ?? 'null', columns })
     if (typeof next === 'object') return next
     if (next === text) return keptId
@@ -201,7 +213,8 @@ async function eraseInRow(
       if (!(await replaceValue(database, column, key, stored, encrypted))) return contended
       return matcher.finds(id) ? 'id-kept' : 'erased'
     }
-  })
+  }
+  return () => erasure.handle({ feature: rule.feature, name, id }, verdict, treat)
 }
 
 /** A place is the kind, the name with or without its namespace, and what identifies the row. */
