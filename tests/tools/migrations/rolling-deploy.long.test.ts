@@ -1,5 +1,5 @@
 /** The real build of the previous release runs during a migration, beside the migrated code, and restarts afterwards. */
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,6 +15,7 @@ import { migrate, pendingMigrations } from '../../../src/api/migrations.ts'
 import { engineSuiteWith } from '../../../src/api/testing/engines.ts'
 import { redisMigrations } from '../../../src/drivers/redis/server/migrations.ts'
 import { holdfast } from '../../../src/index.ts'
+import { commandOf } from '../../golden/entry-point.mjs'
 import { builtRelease, newStore, programOn, releases, runSql } from '../../golden/stores.mjs'
 import { becomeLaterRelease } from './sample.ts'
 import { driverAt } from './servers.ts'
@@ -114,12 +115,14 @@ for (const engine of ['redis', 'postgres', 'mariadb', 'mysql']) {
 }
 
 engineSuite('postgres', 'a database that holdfast migrate created', () => {
-  test(`serves ${version} without DDL rights`, async () => {
+  test(`serves ${version} without DDL rights, after the upgrade step of the changelog`, async () => {
     const store = await newStore('postgres')
     onTestFinished(store.stop)
     await runSql(store, 'CREATE ROLE service LOGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC')
     becomeLaterRelease()
     await migrate(driverAt('postgres', store.address.url), { grant: 'service' })
+    const step = ['migrate', store.address.url, '--grant', 'service']
+    execFileSync(process.execPath, [commandOf(builtRelease(commit)), ...step])
     const url = store.address.url.replace('postgres@', 'service@')
     const old = await startRelease(commit, { ...store, address: { url } })
     old.send('one')
