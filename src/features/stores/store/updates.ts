@@ -4,6 +4,10 @@
  */
 import { InvalidArgumentError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { KeyQueues } from '../../../core/primitives/calls/key-queues.ts'
+import {
+  type Continuation,
+  captureContinuation,
+} from '../../../core/runtime/lifecycle/continuation.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { conflict, retryConflicts } from './conflicts.ts'
 import type { Entries } from './entries.ts'
@@ -41,6 +45,8 @@ export class Updates {
   readonly #context: UpdatesContext
   /** By the promise of their turn. */
   readonly #groups = new WeakMap<Promise<unknown>, Update[]>()
+  /** A turn runs in the async context of its first update. These lead back to those of the others. */
+  readonly #continuations = new WeakMap<Update, Continuation>()
 
   constructor(context: UpdatesContext) {
     this.#context = context
@@ -50,7 +56,10 @@ export class Updates {
     let group = [update]
     const turn = this.#context.queues.run(key, 'update', () => this.#applyAll(key, group))
     const earlier = this.#groups.get(turn)
-    earlier?.push(update)
+    if (earlier !== undefined) {
+      earlier.push(update)
+      this.#continuations.set(update, captureContinuation())
+    }
     group = earlier ?? group
     this.#groups.set(turn, group)
     const position = group.length - 1
@@ -89,7 +98,7 @@ export class Updates {
     let draft = stored
     for (const update of updates) {
       try {
-        const next = await this.#apply(key, draft, update)
+        const next = await this.#inOwnContext(update, () => this.#apply(key, draft, update))
         results.push({ value: next.value })
         draft = next
       } catch (error) {
@@ -102,6 +111,18 @@ export class Updates {
     const expected = entry?.version ?? 'absent'
     const write = { key, expected, value: draft.text, expiresInMs: draft.expiresInMs }
     return (await entries.put(write)) ? results : conflict
+  }
+
+  #inOwnContext<Value>(update: Update, work: () => Promise<Value>): Promise<Value> {
+    const resume = this.#continuations.get(update)
+    if (resume === undefined) return work()
+    return new Promise((resolve) =>
+      resume(() => {
+        // After a conflict, the update is applied again.
+        this.#continuations.set(update, captureContinuation())
+        resolve(work())
+      }),
+    )
   }
 
   async #apply(
