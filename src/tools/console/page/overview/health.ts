@@ -34,7 +34,7 @@ export interface Health {
 export function assessHealth(input: HealthInput): Health {
   const { view, answers: results } = input
   const stored = storeFindings(results).filter((finding) => !isDuplicate(finding, view))
-  const all = [...collectFindings(view), ...stored]
+  const all = [...collectFindings(view, input.rules?.output), ...stored]
   const findings = (['bad', 'warn'] as const).flatMap((tone) =>
     all.filter((finding) => finding.tone === tone),
   )
