@@ -63,8 +63,8 @@ const ofOtherFeatures = [
   // A port can be opened long after the start, when the files may be gone. The driver also checks these tables when it opens.
   /^drivers\/postgres\/(advisory|cache|entries|(shared-)?lease|logs|migrations|queue|rates|record|registry|search\/(migrations|tables))/,
   /^drivers\/shared\/(cache|entries|lease|logs|polling|pull-consumer|(sql-)?queue|rates|record|registry|session-keep-alive)/,
-  // The root exports it, and it loads the rest when it is called.
-  /^features\/rules\/dynamic-rules\./,
+  // The root exports them, and they load the rest when they are called.
+  /^(features\/rules\/dynamic-rules|tools\/erase\/erase)\./,
   // `branches()` and `logicalDecoding()` are synchronous.
   /^drivers\/((postgres|shared)\/branches\/|postgres\/decoding\/logical-decoding)/,
 ]
