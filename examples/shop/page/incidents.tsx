@@ -22,8 +22,8 @@ export function Incidents() {
       <p>
         An express order is paid, but no courier is available, so its saga is parked. Retry the step
         in{' '}
-        <a href="/#/transactions" target="console">
-          the transactions
+        <a href="/#/work/saga/express-order?status=parked" target="console">
+          the parked orders
         </a>
         .
       </p>

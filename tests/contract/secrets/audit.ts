@@ -80,10 +80,7 @@ export async function findLeaks(engine: Engine, url: string, run: SecretsCase): 
       }
       // The live stream has these sections.
       record(await node.publications.read())
-      for (const name of await readStoredWork(get)) {
-        const letters = viewerCommands.get('dead-letters/list')
-        record(await Promise.allSettled([letters({ name }, node)]))
-      }
+      await readStoredWork(get)
       for (const [name, command] of viewerCommands)
         record(name, await Promise.allSettled([(async () => command({}, node))()]))
       for (const traces of recorders)
@@ -118,14 +115,12 @@ export async function findLeaks(engine: Engine, url: string, run: SecretsCase): 
 }
 
 /** Opens every list and every entry. @returns the names. */
-async function readStoredWork(get): Promise<string[]> {
-  const found: string[] = []
+async function readStoredWork(get): Promise<void> {
   for (const route of ['workers', 'actions', 'locks&internal', 'rules', 'rule-history'])
     await get(route)
   for (const kind of await get('kinds')) {
     const { names, statuses } = await get(`names&kind=${kind}`)
     for (const { name } of names) {
-      found.push(name)
       const of = `kind=${kind}&name=${encodeURIComponent(name)}`
       for (const { status } of statuses) {
         for (const { id } of (await get(`list&${of}&status=${status}`))?.entries ?? []) {
@@ -135,5 +130,4 @@ async function readStoredWork(get): Promise<string[]> {
       }
     }
   }
-  return found
 }

@@ -46,6 +46,7 @@ it('takes orders by itself and traces them; both incidents are resolved in the c
     await keepPicture(page, 'demo-shop')
     await searchProducts(page)
     const queueLink = await page.getByRole('link', { name: 'its queue' }).getAttribute('href')
+    const ordersLink = await page.getByRole('link', { name: 'parked orders' }).getAttribute('href')
     // The reload of the search aborts polls.
     expect(complaints.filter((text) => !text.endsWith(' failed'))).toEqual([])
 
@@ -95,7 +96,7 @@ it('takes orders by itself and traces them; both incidents are resolved in the c
     await confirm(/^Retry/)
     await jam.first().waitFor({ state: 'hidden' })
 
-    await page.goto(`${shop.url}#/transactions`)
+    await page.goto(new URL(ordersLink, shop.url).href)
     await page.getByRole('link', { name: orderId }).first().click()
     await page
       .getByText(/no courier is available/)

@@ -22,7 +22,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'holdfast transactio
       branch.abandon()
     }
     const records = await node.port('records')
-    const state = { xid: `${time}-a-1`, gid: 'g', parked: { step: 'pay' } }
+    const state = { xid: `${time}-a-1`, gid: 'g', steps: [], parked: { step: 'pay' } }
     const outcome = { status: 'committed' }
     const value = JSON.stringify({
       format: 2,
