@@ -114,7 +114,7 @@ export async function findLeaks(engine: Engine, url: string, run: SecretsCase): 
     .flatMap((text) => text.match(around))
 }
 
-/** Opens every list and every entry. @returns the names. */
+/** Opens every list and every entry. */
 async function readStoredWork(get): Promise<void> {
   for (const route of ['workers', 'actions', 'locks&internal', 'rules', 'rule-history'])
     await get(route)

@@ -58,6 +58,10 @@ export const probes = [
         lead(broken, 'broken')
         await scene.entered('broken')
         lead(standby, 'standby')
+        const leases = await standby.node.port('leases')
+        const isQueued = async () =>
+          (await leases.inspection.waiters('election/billing')).length > 0
+        await eventually(isQueued, 'the standby did not join the queue')
         // After a shorter term, a candidate backs off.
         await pause(1_100)
         standby.link.hold('requests')
