@@ -1,5 +1,5 @@
 /**
- * Lists and drops the objects of a SQL database, whoever owns them.
+ * Lists and drops the objects of a SQL database, regardless of their owner.
  */
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
 import type { PartValue } from '../../core/ports/transaction.ts'

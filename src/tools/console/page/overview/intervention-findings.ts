@@ -1,5 +1,5 @@
 /**
- * Findings about what operators have forced, paused or held. It stays so until somebody undoes it, and is easily forgotten.
+ * Findings about what operators have forced, paused or held. It stays so until an operator reverts it, and is easily forgotten.
  */
 import type { RuleTarget } from '../../../../features/rules/types.ts'
 import { visibleText } from '../../work/visible-text.ts'
