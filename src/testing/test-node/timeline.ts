@@ -16,6 +16,8 @@ export interface VirtualTimer {
 
 /** No poll has a longer interval. */
 export const pollMsMax = 65_000
+/** A shorter timer collects a batch. Calls wait for it, so it is never postponed. */
+const pollMsMin = 5
 /** The interval of the timer that keeps a started node's process alive. */
 const keepAliveMs = 3_600_000
 
@@ -52,7 +54,7 @@ export class Timeline {
     const atMs = this.nowMs + Math.ceil(delayMs)
     const timer: VirtualTimer = { atMs, scope, isBackground, isPoll: isKeepAlive, fire }
     this.#timers.splice(this.#timers.findLastIndex((other) => other.atMs <= atMs) + 1, 0, timer)
-    if (isNodeTimer && delayMs <= pollMsMax) this.#undecided.push(timer)
+    if (isNodeTimer && delayMs >= pollMsMin && delayMs <= pollMsMax) this.#undecided.push(timer)
     return {
       cancel: () => {
         const index = this.#timers.indexOf(timer)

@@ -5,6 +5,7 @@ import { aggregate, cache } from '../../../src/api/data.ts'
 import { job, schedules, workflow } from '../../../src/api/jobs.ts'
 import { queue, topic } from '../../../src/api/messaging.ts'
 import { saga } from '../../../src/api/transactions.ts'
+import { createPollBatcher } from '../../../src/core/primitives/calls/shared-polls.ts'
 import { lazyModule } from '../../../src/core/runtime/lazy-module.ts'
 import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { refuse } from '../../../src/index.ts'
@@ -69,6 +70,24 @@ it('keeps time still while the test awaits real work, and moves it for an awaite
   expect(await status).toBe('completed')
   expect(elapsed()).toBeGreaterThanOrEqual(day)
   expect(elapsed()).toBeLessThan(day + 1_000)
+})
+
+it('skips no time while a poll waits for its batch, which would look like a silent engine', async () => {
+  const { node, elapsed } = setUp()
+  await node.start()
+  const { timers, tasks } = node.runtime
+  const poll = createPollBatcher(timers, async (requests) => requests)
+  const waitedMs = new Set()
+  tasks.spawn('poll', async () => {
+    while (elapsed() < hour) {
+      await sleep(timers, 1_000)
+      const sinceMs = elapsed()
+      await poll('name')
+      waitedMs.add(elapsed() - sinceMs)
+    }
+  })
+  await node.advance(day)
+  expect(Math.max(...waitedMs)).toBe(3)
 })
 
 it('skips the polls of idle workers, and keeps their leases', async () => {
