@@ -133,11 +133,15 @@ export function createJobClient(options: JobClientOptions): JobClient {
       if (closed.signal.aborted) throw closed.signal.reason
       const relaying = job.debounce && debounceOrder.waitForRelay(job.debounce.key)
       if (relaying !== undefined) await relaying
+      const sentAtMs = runtime.clock.monotonicMs()
       const added = await nameClient.add(job).catch((error: unknown) => {
         throw addIdToError(error, job.id)
       })
       const isDue = job.delayMs === 0 && job.dueAtMs === undefined
-      if (added.outcome === 'added') localNotifications.notify(isDue ? 'added' : 'ready')
+      if (added.outcome === 'added') {
+        if (isDue) poller.onAdded(job.id, sentAtMs)
+        localNotifications.notify(isDue ? 'added' : 'ready')
+      }
       return handleAddResult(job, added)
     },
     expectCommit(id, debounceKey) {

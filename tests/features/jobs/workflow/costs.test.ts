@@ -31,7 +31,22 @@ it(
     await made.run(null)
     const get = vi.spyOn(await node.port('jobs'), 'get')
     for (let count = 0; count < 10; count++) await pass(50).then(() => made.run(null))
+    for (let count = 0; count < 10; count++) await made.wait((await made.begin(null)).id)
     expect(get).not.toHaveBeenCalled()
+  }),
+)
+
+it(
+  'finds the end of a run that was cancelled between begin and wait',
+  withWorkflows(async ({ node }) => {
+    const made = workflow(node, 'w', {}, (_, flow) => flow.step('a', () => 1))
+    await made.run(null)
+    await made.pause()
+    const { id } = await made.begin(null)
+    await made.cancel(id)
+    const ending = made.wait(id)
+    await made.resume()
+    expect(await ending).toMatchObject({ status: 'cancelled' })
   }),
 )
 

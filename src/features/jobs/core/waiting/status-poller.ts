@@ -34,6 +34,8 @@ export function createStatusPoller(
   const { timers, clock } = runtime
   const byId = new Map<string, Set<StatusListener>>()
   const leaseCounts = new Map<string, number>()
+  /** When each job that was just added, and that no local worker has taken, is first read. Oldest first. */
+  const firstReads = new Map<string, number>()
   /** The read in flight may return older states for these ids, so its results for them are ignored. */
   let publishedDuringRead: Set<string> | undefined
   const wake = notifier(timers)
@@ -120,17 +122,22 @@ export function createStatusPoller(
         if (byId.size === 0) wake.notify() // so that the poll does not keep the process alive
       }
     },
-    beforeAdd(listener) {
-      const sentAtMs = clock.monotonicMs()
-      return () => {
-        const nowMs = clock.monotonicMs()
-        listener.isStored = true
-        if (wasEndedHere) listener.readFromMs = nowMs + localTakeMs(nowMs - sentAtMs)
-        wake.notify()
+    onAdded(id, sentAtMs) {
+      if (!wasEndedHere) return
+      const nowMs = clock.monotonicMs()
+      for (const [oldest, readMs] of firstReads) {
+        if (readMs > nowMs) break
+        firstReads.delete(oldest)
       }
+      firstReads.set(id, nowMs + localTakeMs(nowMs - sentAtMs))
+    },
+    firstReadMs(id) {
+      const readMs = firstReads.get(id)
+      return readMs !== undefined && readMs > clock.monotonicMs() ? readMs : undefined
     },
     pollSoon: wake.notify,
     markLeased(id) {
+      firstReads.delete(id)
       leaseCounts.set(id, (leaseCounts.get(id) ?? 0) + 1)
       let isHeld = true
       return () => {

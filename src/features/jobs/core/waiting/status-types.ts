@@ -13,7 +13,7 @@ export interface StatusListener {
   /** If set, a local worker's changes to a job with another input are not delivered, because that may be an earlier job with this id. */
   input?: string
   /** The job is not read before this monotonic time. */
-  readFromMs?: number
+  readFromMs?: number | undefined
   /** Receives `undefined` if the job does not exist. It must not throw. */
   onSnapshot(job: JobSnapshot | undefined): void
 }
@@ -21,11 +21,10 @@ export interface StatusListener {
 export interface StatusPoller {
   /** @returns a function that unsubscribes. */
   subscribe(store: JobStore, id: string, listener: StatusListener): () => void
-  /**
-   * Call this before adding the listener's job.
-   * @returns a function to call once the job is stored.
-   */
-  beforeAdd(listener: StatusListener): () => void
+  /** Call this when this process has added a job, with the monotonic time at which it began to. */
+  onAdded(id: string, sentAtMs: number): void
+  /** If a worker of this process will probably take a job that was just added, the time until which it needs no read. */
+  firstReadMs(id: string): number | undefined
   pollSoon(): void
   /**
    * Suspends polling for a job that a local worker has leased, because that worker publishes its changes.

@@ -189,6 +189,14 @@ async function waitForEnd(
   }
 }
 
+/** The state of a job that this process has just added is known without a read. */
+function followAdded({ poller }: WaitContext, { listener }: Subscription, id: string): void {
+  listener.onSnapshot({ id, status: 'waiting', attempt: 0, progress: undefined, result: undefined })
+  listener.isStored = true
+  listener.readFromMs ??= poller.firstReadMs(id)
+  poller.pollSoon()
+}
+
 async function subscribeAndRead(
   context: WaitContext,
   id: string,
@@ -220,7 +228,13 @@ export async function wait(
   options?: Waiting,
   get?: JobClient['get'],
 ): Promise<JobEnd<unknown>> {
-  const subscription = await subscribeAndRead(context, id, options, get)
+  requireOptions('options', options)
+  const store = context.internals.storeIfOpen()
+  const isJustAdded = store !== undefined && context.poller.firstReadMs(id) !== undefined
+  const subscription = isJustAdded
+    ? subscribe(context, store, id, options?.signal)
+    : await subscribeAndRead(context, id, options, get)
+  if (isJustAdded) followAdded(context, subscription, id)
   return waitForEnd(context, subscription).finally(subscription.stop)
 }
 
@@ -236,19 +250,9 @@ export async function run(
   // A later call may replace the input of a debounced job.
   if (job.debounce === undefined) subscription.listener.input = job.input
   try {
-    const onAdded = context.poller.beforeAdd(subscription.listener)
     const { id, isNew } = await context.add(job)
     onStored?.(id)
-    if (isNew) {
-      subscription.listener.onSnapshot({
-        id,
-        status: 'waiting',
-        attempt: 0,
-        progress: undefined,
-        result: undefined,
-      })
-      onAdded()
-    }
+    if (isNew) followAdded(context, subscription, id)
     const ending = isNew
       ? waitForEnd(context, subscription)
       : wait(context, id, options, context.getExpired)
