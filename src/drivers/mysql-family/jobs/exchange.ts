@@ -23,7 +23,7 @@ import type { MysqlStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { encodeJob } from './add.ts'
 import { callProcedure, isLockTimeout } from './call-procedure.ts'
-import { encodeSingle, findPlainWrites, type ScopedExchange } from './plain-writes.ts'
+import { encodeAppend, encodeSingle, findPlainWrites, type ScopedExchange } from './plain-writes.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
 
 export interface ExchangeContext {
@@ -49,7 +49,11 @@ export async function exchangeBatch(
   waits: boolean,
 ): Promise<readonly BatchExchangeResult[]> {
   try {
-    return (await callSingle(context, requests)) ?? (await callExchange(context, requests, waits))
+    return (
+      (await callAppend(context, requests)) ??
+      (await callSingle(context, requests)) ??
+      (await callExchange(context, requests, waits))
+    )
   } catch (error) {
     if (!isLockTimeout(error)) throw error
     const mayInsertKeys =
@@ -68,6 +72,19 @@ export async function exchangeBatch(
       requests[index]?.exchange.tends ? { ...result, nextInMs: maintenanceRetryMs } : result,
     )
   }
+}
+
+/** @returns `undefined` if the batch needs another procedure. Nothing has changed then. */
+async function callAppend(
+  { statements }: ExchangeContext,
+  requests: readonly ScopedExchange[],
+): Promise<readonly BatchExchangeResult[] | undefined> {
+  const values = encodeAppend(requests)
+  if (values === undefined) return undefined
+  const [row] = await callProcedure(statements, 'holdfast_job_append_single', values)
+  if (row === undefined) return undefined
+  const written = parseWriteResult(`applied running ${row.its_status} ${row.its_entries}`)
+  return [{ written: [written], taken: [], unreported: [] }]
 }
 
 /** @returns `undefined` if the batch needs the general procedure. Nothing has changed then. */

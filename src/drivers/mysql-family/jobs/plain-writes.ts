@@ -50,27 +50,54 @@ export function findPlainWrites(
   return plain
 }
 
+/** The only request of a batch, if it has no maintenance, no counts and at most one write, which is plain. */
+function findSingle(requests: readonly ScopedExchange[]): ScopedExchange | undefined {
+  const [request] = requests
+  if (request === undefined || requests.length > 1) return undefined
+  const { writes, tends: runsMaintenance, survey: countsRequest } = request.exchange
+  if (runsMaintenance || countsRequest || writes.length > 1) return undefined
+  return writes.every((write) => isPlain(write) && write.attempt === undefined)
+    ? request
+    : undefined
+}
+
+function toArguments(values: readonly (MysqlValue | undefined)[]): MysqlValue[] | undefined {
+  const withNulls = values.map((value) => value ?? null)
+  return areWellFormed(withNulls) ? withNulls : undefined
+}
+
+/** The arguments of `holdfast_job_append_single`, if it can run this batch. */
+export function encodeAppend(
+  requests: readonly ScopedExchange[],
+): readonly MysqlValue[] | undefined {
+  const request = findSingle(requests)
+  if (request === undefined || request.exchange.take) return undefined
+  const [write] = request.exchange.writes
+  if (write?.entries?.length !== 1 || write.move) return undefined
+  const { id, lease, receipt, seen, entries } = write
+  return toArguments([request.scope, id, lease, receipt, seen, entries[0]?.value])
+}
+
 /** The arguments of `holdfast_job_exchange_single`, if it can run this batch. */
 export function encodeSingle(
   requests: readonly ScopedExchange[],
   bytes: number,
 ): readonly MysqlValue[] | undefined {
-  if (requests.length !== 1) return undefined
-  const { scope, exchange } = requests[0] as ScopedExchange
-  const { writes, tends: runsMaintenance, take, survey: countsRequest } = exchange
-  if (runsMaintenance || countsRequest || (take && 'shares' in take)) return undefined
-  if (writes.length > 1 || (writes.length === 0 && !take)) return undefined
+  const request = findSingle(requests)
+  if (request === undefined) return undefined
+  const { writes, take } = request.exchange
+  if (take && 'shares' in take) return undefined
   const [write] = writes
-  if (write && !isSingleWrite(write)) return undefined
-
   const end = write?.move?.to === 'end' ? write.move : undefined
-  const values = [
-    scope,
+  if (write && (!end || write.entries?.length)) return undefined
+  if (!write && !take) return undefined
+
+  return toArguments([
+    request.scope,
     write?.id,
     write?.lease,
     write?.receipt,
     write?.seen,
-    write?.entries?.[0]?.value,
     end?.status,
     end?.result,
     end && Math.ceil(end.inMs),
@@ -81,9 +108,5 @@ export function encodeSingle(
     take?.after,
     take?.limit,
     Math.floor(bytes / 4),
-  ].map((value) => value ?? null)
-  return areWellFormed(values) ? values : undefined
+  ])
 }
-
-const isSingleWrite = (write: JobWrite): boolean =>
-  isPlain(write) && write.attempt === undefined && (write.entries?.length ?? 0) <= 1

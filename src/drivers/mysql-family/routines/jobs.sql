@@ -2839,20 +2839,27 @@ end
 create procedure if not exists holdfast_job_select_leased(in_seqs longtext character set ascii)
 modifies sql data sql security invoker
 begin
-  declare seqs_json longtext character set utf8mb4 collate utf8mb4_0900_bin;
+  declare seqs longtext character set utf8mb4 collate utf8mb4_0900_bin default substring(replace(in_seqs, '-', ''), 2);
+  declare only_seq bigint default if(locate(',', seqs) = 0, seqs, null);
 
-  set seqs_json = concat('[', substring(replace(in_seqs, '-', ''), 2), ']');
-  select 'job' as part, seq, if(state = 'running', mark, null) as ready, id, state, status, input, meta, grp,
-    priority, attempt, lease, entries, progress, result, tags, receipt, created, started, changed,
-    if(
-      state = 'running',
-      coalesce(
-        (select expires from holdfast_job_lease where job_scope = scope and job_id = id and job_lease = lease), due
-      ),
-      due
-    ) as due
-    from json_table(seqs_json, '$[*]' columns (wanted bigint path '$')) as seqs
-    straight_join holdfast_job force index (holdfast_job_seq) on seq = wanted;
+  -- `json_table` costs a temporary table, which is most of the work for a single job.
+  if only_seq is not null then
+    select 'job' as part, seq, if(state = 'running', mark, null) as ready, id, state, status, input, meta, grp,
+      priority, attempt, lease, entries, progress, result, tags, receipt, created, started, changed,
+      coalesce(expires, due) as due
+      from holdfast_job force index (holdfast_job_seq)
+      left join holdfast_job_lease force index (primary)
+        on state = 'running' and job_scope = scope and job_id = id and job_lease = lease
+      where seq = only_seq;
+  else
+    select 'job' as part, seq, if(state = 'running', mark, null) as ready, id, state, status, input, meta, grp,
+      priority, attempt, lease, entries, progress, result, tags, receipt, created, started, changed,
+      coalesce(expires, due) as due
+      from json_table(concat('[', seqs, ']'), '$[*]' columns (wanted bigint path '$')) as listed
+      straight_join holdfast_job force index (holdfast_job_seq) on seq = wanted
+      left join holdfast_job_lease force index (primary)
+        on state = 'running' and job_scope = scope and job_id = id and job_lease = lease;
+  end if;
 end
 ;
 
@@ -3089,10 +3096,58 @@ begin
 end
 ;
 
--- The exchange of a worker that is not busy, without the cost of JSON: one name, no maintenance, and at most one write
--- and one take without limits. The write appends an entry or ends the job, under its lease.
+-- The commonest exchange of a worker that is not busy: it appends one entry under the job's lease. The server's cost
+-- for a call grows with the number of parameters and variables, so this is not a case of the next procedure.
 --
--- If the write would not be `applied`, or its job is locked or has padding, this changes nothing and selects nothing.
+-- If the write would not be `applied`, or its job is locked, has padding or has a row in `holdfast_job_lease`, this
+-- changes nothing and selects nothing. The caller then repeats it with `holdfast_job_exchange_batch`.
+create procedure if not exists holdfast_job_append_single(
+  in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_seen int,
+  in_entry longtext character set utf8mb4 collate utf8mb4_0900_bin
+) modifies sql data sql security invoker
+begin
+  declare its_seq, its_entries bigint;
+  declare its_status varchar(100) character set ascii collate ascii_bin;
+  declare is_committed boolean default false;
+  declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
+  declare exit handler for sqlexception begin
+    rollback;
+    set session innodb_lock_wait_timeout = session_timeout;
+    if is_committed then resignal sqlstate 'HY000' set mysql_errno = 45002; end if;
+    resignal;
+  end;
+
+  set session innodb_lock_wait_timeout = 1;
+  set transaction isolation level read committed;
+  start transaction;
+  select seq, entries + 1, status into its_seq, its_entries, its_status
+    from holdfast_job force index (primary)
+    left join holdfast_job_padding as p force index (primary) on p.job = seq
+    left join holdfast_job_lease as l force index (primary) on l.job_scope = in_scope and l.job_id = in_id
+    where scope = in_scope and id = in_id and state = 'running' and lease = in_lease and not (receipt <=> in_receipt)
+      and entries = coalesce(in_seen, entries) and p.job is null and l.job_id is null
+    for update skip locked;
+  if its_seq is not null then
+    insert into holdfast_job_entry (job, position, value) values (its_seq, its_entries, in_entry);
+    update holdfast_job force index (primary)
+      set entries = its_entries, receipt = in_receipt, debounce = null
+      where scope = in_scope and id = in_id;
+  end if;
+  commit;
+  set is_committed = true;
+  set session innodb_lock_wait_timeout = session_timeout;
+  if its_seq is not null then select its_status, its_entries; end if;
+end
+;
+
+-- Another exchange of a worker that is not busy, without the cost of JSON: one name, no maintenance, at most one end of
+-- a job under its lease, and at most one take without limits.
+--
+-- If the end would not be `applied`, or its job is locked or has padding, this changes nothing and selects nothing.
 -- The caller then repeats it with `holdfast_job_exchange_batch`, which also describes the rows.
 create procedure if not exists holdfast_job_exchange_single(
   in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
@@ -3100,7 +3155,6 @@ create procedure if not exists holdfast_job_exchange_single(
   in_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
   in_receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
   in_seen int,
-  in_entry longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_end_status varchar(100) character set ascii collate ascii_bin,
   in_result longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_retain_ms bigint,
@@ -3114,9 +3168,8 @@ create procedure if not exists holdfast_job_exchange_single(
 ) modifies sql data sql security invoker
 exchange: begin
   declare t bigint default (timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000);
-  declare its_seq, its_expiry, pause_ms bigint;
-  declare its_entries int;
-  declare its_state, its_status varchar(100) character set ascii collate ascii_bin;
+  declare its_entries, pause_ms bigint;
+  declare its_state varchar(100) character set ascii collate ascii_bin;
   declare has_lease_row, is_paused, is_truncated, is_committed boolean default false;
   declare seqs longtext character set ascii default '';
   declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
@@ -3131,44 +3184,31 @@ exchange: begin
   set transaction isolation level read committed;
   start transaction;
   if in_id is not null then
-    select seq, entries + (in_entry is not null), coalesce(in_end_status, status),
-      case when in_end_status is null then 'running' when child then 'reporting' else 'ended' end,
-      l.job_id is not null, if(l.job_lease = lease, l.expires, 0)
-      into its_seq, its_entries, its_status, its_state, has_lease_row, its_expiry
+    select entries, if(child, 'reporting', 'ended'), l.job_id is not null into its_entries, its_state, has_lease_row
       from holdfast_job force index (primary)
       left join holdfast_job_padding as p force index (primary) on p.job = seq
       left join holdfast_job_lease as l force index (primary) on l.job_scope = in_scope and l.job_id = in_id
       where scope = in_scope and id = in_id and state = 'running' and lease = in_lease and not (receipt <=> in_receipt)
         and entries = coalesce(in_seen, entries) and p.job is null
       for update skip locked;
-    if its_seq is null then
+    if its_state is null then
       rollback;
       set session innodb_lock_wait_timeout = session_timeout;
       leave exchange;
     end if;
 
-    if in_entry is not null then
-      insert into holdfast_job_entry (job, position, value) values (its_seq, its_entries, in_entry);
-    end if;
-    if in_end_status is null then
-      update holdfast_job force index (primary)
-        set entries = its_entries, receipt = in_receipt, debounce = null, due = greatest(due, its_expiry)
-        where scope = in_scope and id = in_id;
-    else
-      if has_lease_row then delete from holdfast_job_lease where job_scope = in_scope and job_id = in_id; end if;
-      update holdfast_job force index (primary)
-        set entries = its_entries,
-          receipt = in_receipt,
-          debounce = null,
-          state = its_state,
-          status = its_status,
-          changed = t,
-          lease = null,
-          result = in_result,
-          due = t + if(child, 10000, in_retain_ms),
-          retain_ms = in_retain_ms
-        where scope = in_scope and id = in_id;
-    end if;
+    if has_lease_row then delete from holdfast_job_lease where job_scope = in_scope and job_id = in_id; end if;
+    update holdfast_job force index (primary)
+      set receipt = in_receipt,
+        debounce = null,
+        state = its_state,
+        status = in_end_status,
+        changed = t,
+        lease = null,
+        result = in_result,
+        due = t + if(child, 10000, in_retain_ms),
+        retain_ms = in_retain_ms
+      where scope = in_scope and id = in_id;
   end if;
 
   if in_new_lease is not null then
@@ -3191,7 +3231,7 @@ exchange: begin
   commit;
   set is_committed = true;
   set session innodb_lock_wait_timeout = session_timeout;
-  select concat('applied ', its_state, ' ', its_status, ' ', its_entries) as written,
+  select concat('applied ', its_state, ' ', in_end_status, ' ', its_entries) as written,
     concat('[', is_truncated, ',', coalesce(pause_ms, 0), seqs, ']') as take;
   if seqs <> '' then call holdfast_job_select_leased(seqs); end if;
 end
