@@ -1,8 +1,10 @@
 /**
  * The members of a Raft cluster: who leads, in which term, and how far behind the others are.
  */
+
 import type { JSX } from 'preact'
 import { hrefOf } from '../frame/route.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { type IconName, State, type Tone } from '../parts/icon.tsx'
 import { Panel } from '../parts/panel.tsx'
 import { byteParts, formatCount, pluralize, Quantity } from '../parts/quantity.tsx'
@@ -17,21 +19,9 @@ export function ClusterPanel({ cluster }: { readonly cluster: Cluster }): JSX.El
       aside={`${leader === undefined ? 'nobody' : leader} leads, term ${term}`}
     >
       <table aria-labelledby="cluster" data-leader={leader ?? ''} data-term={term}>
-        <thead>
-          <tr>
-            <th scope="col">member</th>
-            <th scope="col">role</th>
-            <th scope="col" class="num">
-              behind
-            </th>
-            <th scope="col" class="num w">
-              agreed
-            </th>
-            <th scope="col" class="num w">
-              log
-            </th>
-          </tr>
-        </thead>
+        <TableHead
+          headings={['member', 'role', ['behind', 'num'], ['agreed', 'num w'], ['log', 'num w']]}
+        />
         <tbody>
           {members.map((member) => (
             <Row key={member.id} member={member} />

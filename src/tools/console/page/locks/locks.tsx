@@ -6,6 +6,7 @@ import type { JSX } from 'preact'
 import type { LockList } from '../../work/locks/types.ts'
 import { type ConsoleView, session } from '../data/view.ts'
 import { useAddressFlag, useAddressText } from '../frame/address-state.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { formatDuration, pluralize } from '../parts/quantity.tsx'
 import { More, rowsMax, Search } from '../parts/rows.tsx'
@@ -99,24 +100,16 @@ function HeldLocks({ rows }: { readonly rows: readonly LockRow[] }): JSX.Element
   return (
     <>
       <table aria-labelledby="held">
-        <thead>
-          <tr>
-            <th scope="col">name</th>
-            <th scope="col">holder</th>
-            <th scope="col" class="num w">
-              token
-            </th>
-            <th scope="col" class="num w">
-              held for
-            </th>
-            <th scope="col" class="num">
-              ends in
-            </th>
-            <th scope="col" class="acts">
-              actions
-            </th>
-          </tr>
-        </thead>
+        <TableHead
+          headings={[
+            'name',
+            'holder',
+            ['token', 'num w'],
+            ['held for', 'num w'],
+            ['ends in', 'num'],
+            ['actions', 'acts'],
+          ]}
+        />
         <tbody>
           {rows.map((row) => {
             const { token, heldMs, remainingMs } = row.holders.at(-1) ?? {}

@@ -5,6 +5,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { hrefOf } from '../frame/route.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { Icon, State } from '../parts/icon.tsx'
 import { EmptyState } from '../parts/panel.tsx'
 import { formatClock, formatCount, formatZone } from '../parts/quantity.tsx'
@@ -43,19 +44,7 @@ export function LogLines(props: {
         ) : (
           <table class="lines">
             <caption class="unseen">Log lines, the newest first</caption>
-            <thead>
-              <tr>
-                <th scope="col">time</th>
-                <th scope="col">level</th>
-                <th scope="col" class="w">
-                  process
-                </th>
-                <th scope="col">text</th>
-                <th scope="col" class="w">
-                  trace
-                </th>
-              </tr>
-            </thead>
+            <TableHead headings={['time', 'level', ['process', 'w'], 'text', ['trace', 'w']]} />
             <tbody>
               {shown.map((line) => (
                 <Row key={line.id} line={line} />

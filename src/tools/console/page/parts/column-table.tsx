@@ -22,15 +22,7 @@ export function ColumnTable<Row>(props: {
   return (
     <>
       <table class="columns" aria-label={label}>
-        <thead>
-          <tr>
-            {columns.map(([title, , classes]) => (
-              <th key={title} scope="col" class={classes}>
-                {title}
-              </th>
-            ))}
-          </tr>
-        </thead>
+        <TableHead headings={columns.map(([title, , classes]) => [title, classes] as const)} />
         <tbody>
           {rows.slice(0, rowsMax).map((row) => (
             <tr key={keyOf(row)} data-row={keyOf(row)} class={classOf?.(row)}>
@@ -51,5 +43,25 @@ export function ColumnTable<Row>(props: {
       </table>
       <More of={rows.length} shown={rowsMax} />
     </>
+  )
+}
+
+/** A title, alone or with the classes of a `Column`. */
+type Heading = string | readonly [title: ComponentChildren, classes: string | undefined]
+
+/** Also for a table that draws its own rows, because they have attributes or paging that `ColumnTable` lacks. */
+export function TableHead({ headings }: { readonly headings: readonly Heading[] }): JSX.Element {
+  const cells = headings.map((heading, index) => {
+    const [title, classes] = typeof heading === 'string' ? [heading] : heading
+    return (
+      <th key={index} scope="col" class={classes}>
+        {title}
+      </th>
+    )
+  })
+  return (
+    <thead>
+      <tr>{cells}</tr>
+    </thead>
   )
 }

@@ -6,6 +6,7 @@ import type { JSX } from 'preact'
 import type { ConsoleView } from '../data/view.ts'
 import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
 import { Head } from '../parts/panel.tsx'
 import {
@@ -41,33 +42,19 @@ export function Processes({ view }: { readonly view: ConsoleView }): JSX.Element
       </Head>
       <section class="panel">
         <table aria-label="Processes, those that need attention first">
-          <thead>
-            <tr>
-              <th scope="col">process</th>
-              <th scope="col">state</th>
-              <th scope="col" class="num w">
-                pid
-              </th>
-              <th scope="col" class="num w">
-                up for
-              </th>
-              <th scope="col" class="num w">
-                restarts
-              </th>
-              <th scope="col" class="num w">
-                loop delay
-              </th>
-              <th scope="col" class="num">
-                loop busy
-              </th>
-              <th scope="col" class="num w">
-                CPU
-              </th>
-              <th scope="col" class="num w">
-                memory
-              </th>
-            </tr>
-          </thead>
+          <TableHead
+            headings={[
+              'process',
+              'state',
+              ['pid', 'num w'],
+              ['up for', 'num w'],
+              ['restarts', 'num w'],
+              ['loop delay', 'num w'],
+              ['loop busy', 'num'],
+              ['CPU', 'num w'],
+              ['memory', 'num w'],
+            ]}
+          />
           <tbody>
             {visible.slice(0, rowsMax).map((process) => (
               <Row key={process.instance} process={process} nowMs={view.nowMs} />

@@ -8,6 +8,7 @@ import { type ConsoleView, session } from '../data/view.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { ActionButton } from '../parts/action-button.tsx'
 import { Chart } from '../parts/chart.tsx'
+import { TableHead } from '../parts/column-table.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { NotFound } from '../parts/not-found.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
@@ -180,15 +181,7 @@ function Consumers(props: { readonly queue: Queue; readonly hasPages: boolean })
         </EmptyState>
       ) : (
         <table aria-label={`Consumers of ${name}`}>
-          <thead>
-            <tr>
-              <th scope="col">process</th>
-              <th scope="col">in flight</th>
-              <th scope="col" class="acts">
-                actions
-              </th>
-            </tr>
-          </thead>
+          <TableHead headings={['process', 'in flight', ['actions', 'acts']]} />
           <tbody>
             {consumers.map(
               ({ instance, inHand: inFlight, concurrency, old, label, isPaused, slowest = [] }) => (

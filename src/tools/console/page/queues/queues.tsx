@@ -8,6 +8,7 @@ import type { ConsoleView } from '../data/view.ts'
 import { useAddressChoice, useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Sparkline } from '../parts/chart.tsx'
+import { TableHead } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
 import { EmptyState, Head } from '../parts/panel.tsx'
 import {
@@ -72,38 +73,20 @@ function Table({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
   const { series } = useHistories(queues.map(({ name }) => `queues/${name}/oldestMs`))
   return (
     <table aria-label="Queues, those that age first">
-      <thead>
-        <tr>
-          <th scope="col">name</th>
-          <th scope="col" class="num">
-            oldest waits
-          </th>
-          <th scope="col" class="num">
-            waiting
-          </th>
-          <th scope="col" class="w">
-            in flight
-          </th>
-          <th scope="col" class="num w">
-            delayed
-          </th>
-          <th scope="col" class="num">
-            dead
-          </th>
-          <th scope="col" class="num w">
-            in
-          </th>
-          <th scope="col" class="num w">
-            out
-          </th>
-          <th scope="col" class="w">
-            consumers
-          </th>
-          <th scope="col" class="num w">
-            oldest over time
-          </th>
-        </tr>
-      </thead>
+      <TableHead
+        headings={[
+          'name',
+          ['oldest waits', 'num'],
+          ['waiting', 'num'],
+          ['in flight', 'w'],
+          ['delayed', 'num w'],
+          ['dead', 'num'],
+          ['in', 'num w'],
+          ['out', 'num w'],
+          ['consumers', 'w'],
+          ['oldest over time', 'num w'],
+        ]}
+      />
       <tbody>
         {queues.map((queue) => (
           <Row key={queue.name} queue={queue} history={series[`queues/${queue.name}/oldestMs`]} />

@@ -1,9 +1,11 @@
 /**
  * The page of releases: each rollout with its steps, the new release beside the present one, and an operator's actions.
  */
+
 import type { JSX } from 'preact'
 import type { Published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { type Confirmation, showDialog } from '../parts/dialog.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { AsOf, formatCount, Quantity, timeParts } from '../parts/quantity.tsx'
@@ -83,17 +85,7 @@ const measures: Readonly<Record<string, (health: Health) => readonly [string, st
 function Comparison({ run: { measured, present, release } }: { readonly run: Run }): JSX.Element {
   return (
     <table aria-label={`${release} beside ${present}`}>
-      <thead>
-        <tr>
-          <th scope="col">as callers see it</th>
-          <th scope="col" class="num">
-            {present}
-          </th>
-          <th scope="col" class="num">
-            {release}
-          </th>
-        </tr>
-      </thead>
+      <TableHead headings={['as callers see it', [present, 'num'], [release, 'num']]} />
       <tbody>
         {Object.entries(measures).map(([name, read]) => (
           <tr key={name}>

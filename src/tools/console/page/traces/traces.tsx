@@ -8,6 +8,7 @@ import type { TraceQuery } from '../../../../core/observability/tracing/recorded
 import type { ConsoleView } from '../data/view.ts'
 import { useAddressChoice } from '../frame/address-state.ts'
 import { hrefOf, navigations, replaceRoute, route } from '../frame/route.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { Icon, State } from '../parts/icon.tsx'
 import { EmptyState, Head } from '../parts/panel.tsx'
 import { formatTime, Quantity } from '../parts/quantity.tsx'
@@ -185,30 +186,21 @@ function Results({
     )
   }
   const longestMs = Math.max(...traces.map(({ tookMs }) => tookMs))
+  const barHeading = <span class="unseen">as a bar</span>
   return (
     <>
       <table aria-label="Traces">
-        <thead>
-          <tr>
-            <th scope="col">trace</th>
-            <th scope="col" class="w">
-              request
-            </th>
-            <th scope="col" class="num">
-              took
-            </th>
-            <th scope="col" class="w trace-bar">
-              <span class="unseen">as a bar</span>
-            </th>
-            <th scope="col">most time in</th>
-            <th scope="col" class="num w">
-              spans
-            </th>
-            <th scope="col" class="num w">
-              began
-            </th>
-          </tr>
-        </thead>
+        <TableHead
+          headings={[
+            'trace',
+            ['request', 'w'],
+            ['took', 'num'],
+            [barHeading, 'w trace-bar'],
+            'most time in',
+            ['spans', 'num w'],
+            ['began', 'num w'],
+          ]}
+        />
         <tbody>
           {traces.map((trace) => (
             <Row key={trace.traceId} trace={trace} longestMs={longestMs} />

@@ -1,8 +1,10 @@
 /**
  * The prepared branches that no record owns, as the recovery scans of running processes report them.
  */
+
 import type { JSX } from 'preact'
 import type { ConsoleView } from '../data/view.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { Copy } from '../parts/copy.tsx'
 import { Panel } from '../parts/panel.tsx'
 import { formatDuration } from '../parts/quantity.tsx'
@@ -18,17 +20,7 @@ export function Orphans({ view }: { readonly view: ConsoleView }): JSX.Element |
         <code>holdfast transactions end-branch</code>.
       </p>
       <table aria-label="Prepared branches">
-        <thead>
-          <tr>
-            <th scope="col">branch</th>
-            <th scope="col" class="w">
-              in a database of
-            </th>
-            <th scope="col" class="num">
-              age
-            </th>
-          </tr>
-        </thead>
+        <TableHead headings={['branch', ['in a database of', 'w'], ['age', 'num']]} />
         <tbody>
           {orphans.map(({ branch, name, startedAtMs }) => (
             <tr key={branch}>

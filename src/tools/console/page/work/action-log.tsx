@@ -1,10 +1,12 @@
 /**
  * The action log: who did what to which work, and how it ended.
  */
+
 import type { JSX } from 'preact'
 import type { ActionPage, LoggedAction } from '../../work/action-log.ts'
 import { visibleText } from '../../work/visible-text.ts'
 import { workHref } from '../frame/route.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
 import { EmptyState, Head } from '../parts/panel.tsx'
 import { formatCount, pluralize } from '../parts/quantity.tsx'
@@ -31,15 +33,7 @@ export function ActionLog(): JSX.Element {
         )}
         {output && output.actions.length > 0 && (
           <table class="entries actions" aria-label="Actions">
-            <thead>
-              <tr>
-                {['action', 'on', 'outcome', 'user', 'time'].map((title) => (
-                  <th key={title} scope="col">
-                    {title}
-                  </th>
-                ))}
-              </tr>
-            </thead>
+            <TableHead headings={['action', 'on', 'outcome', 'user', 'time']} />
             <tbody>
               {output.actions.map((each) => (
                 <tr key={each.key}>

@@ -8,6 +8,7 @@ import type { WorkWorker } from '../../work/health/types.ts'
 import { view } from '../data/view.ts'
 import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
+import { TableHead } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { formatCount, pluralize } from '../parts/quantity.tsx'
@@ -139,15 +140,7 @@ function WorkerTable(props: {
   return (
     <>
       <table class="workers" aria-label="Workers">
-        <thead>
-          <tr>
-            {columns.map(([title]) => (
-              <th key={title} scope="col">
-                {title}
-              </th>
-            ))}
-          </tr>
-        </thead>
+        <TableHead headings={columns.map(([title]) => title)} />
         <tbody>
           {workers.slice(0, shownMax).map((worker) => (
             <tr key={`${worker.name} ${worker.id}`} data-worker={worker.process}>
