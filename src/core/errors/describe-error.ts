@@ -77,42 +77,45 @@ export function errorReport(thrown: unknown): string {
 export function errorFields(thrown: unknown): ErrorFields {
   const description = describeError(thrown)
   const { code, stack, cause } = description
+  const hasReport = stack !== undefined || cause !== undefined
   return {
     error: formatErrorText(description),
-    ...(code === undefined ? {} : { errorCode: code }),
-    ...(isHoldfastError(thrown) ? { errorOutcome: thrown.outcome } : {}),
-    ...(stack === undefined && cause === undefined
-      ? {}
-      : { errorStack: formatErrorReport(description) }),
+    ...(code !== undefined && { errorCode: code }),
+    ...(isHoldfastError(thrown) && { errorOutcome: thrown.outcome }),
+    ...(hasReport && { errorStack: formatErrorReport(description) }),
   }
 }
 
 function describeTree(thrown: unknown, seen: Set<unknown>, depth: number): ErrorDescription {
   if (!isObject(thrown)) return { message: sanitize(formatValue(thrown), messageLengthMax) }
   seen.add(thrown)
-  const next = (value: unknown): ErrorDescription[] =>
-    value === undefined || seen.has(value) || depth >= causesMax || seen.size >= errorsMax
-      ? []
-      : [describeTree(value, seen, depth + 1)]
+  const describeInner = (value: unknown): ErrorDescription[] => {
+    const isAtLimit = depth >= causesMax || seen.size >= errorsMax
+    if (value === undefined || seen.has(value) || isAtLimit) return []
+    return [describeTree(value, seen, depth + 1)]
+  }
 
-  const [name, stack, code, inner] = ['name', 'stack', 'code', 'cause'].map((key) =>
-    readField(thrown, key),
-  )
+  const name = readField(thrown, 'name')
+  const stack = readField(thrown, 'stack')
+  const code = readField(thrown, 'code')
+  const inner = readField(thrown, 'cause')
   // Not `instanceof Error`: errors also come from other realms, such as Jest's.
   const isError = typeof stack === 'string' || tryGet(() => thrown instanceof Error) === true
   const text = isError ? messageOf(thrown, inner) : formatValue(thrown)
   const frames = typeof stack === 'string' ? parseFrames(stack) : ''
   // In a payload, a text named `cause` is data.
-  const [cause] = isError || isObject(inner) ? next(inner) : []
-  const errors = isError ? firstItems(readField(thrown, 'errors'), membersMax).flatMap(next) : []
+  const [cause] = isError || isObject(inner) ? describeInner(inner) : []
+  const members = isError ? firstItems(readField(thrown, 'errors'), membersMax) : []
+  const errors = members.flatMap(describeInner)
+  const shownName = typeof name === 'string' ? sanitize(name, 100) : 'Error'
   const hasCode = typeof code === 'string' || typeof code === 'number'
   return {
-    ...(isError ? { name: typeof name === 'string' ? sanitize(name, 100) : 'Error' } : {}),
+    ...(isError && { name: shownName }),
     message: sanitize(text, messageLengthMax),
-    ...(hasCode ? { code: sanitize(String(code), 100) } : {}),
-    ...(frames === '' ? {} : { stack: frames }),
-    ...(cause === undefined ? {} : { cause }),
-    ...(errors.length === 0 ? {} : { errors }),
+    ...(hasCode && { code: sanitize(String(code), 100) }),
+    ...(frames !== '' && { stack: frames }),
+    ...(cause && { cause }),
+    ...(errors.length > 0 && { errors }),
   }
 }
 
@@ -131,28 +134,28 @@ function parseFrames(stack: string): string {
 
 /** `TypeError: message (code)`. The class of a Holdfast error already stands for its lower-case code. */
 function formatHeading({ name, message, code }: ErrorDescription): string {
-  const head = name === undefined ? message : message === '' ? name : `${name}: ${message}`
+  let head = message
+  if (name !== undefined) head = message === '' ? name : `${name}: ${message}`
   const isShown = code === undefined || head.includes(code) || /^[a-z-]+$/.test(code)
   return isShown ? head : `${head} (${code})`
 }
 
 /** `errorText` of an error that was stored as its description. */
 export function formatErrorText(description: ErrorDescription): string {
-  let text = ''
-  for (
-    let error: ErrorDescription | undefined = description;
-    error !== undefined;
-    error = error.cause
-  ) {
-    const members =
-      error.errors === undefined ? '' : ` [${error.errors.map(formatErrorText).join('; ')}]`
-    if (text === '') text = formatHeading(error) + members
+  let text = formatLine(description)
+  for (let cause = description.cause; cause !== undefined; cause = cause.cause) {
     // A wrapper often quotes the message of its cause.
-    else if (error.message === '' || !text.includes(error.message)) {
-      text += `; caused by: ${formatHeading(error)}${members}`
-    }
+    const isQuoted = cause.message !== '' && text.includes(cause.message)
+    if (text === '') text = formatLine(cause)
+    else if (!isQuoted) text += `; caused by: ${formatLine(cause)}`
   }
   return shorten(text, textLengthMax)
+}
+
+/** The heading, and the members of an `AggregateError` in brackets. */
+function formatLine(error: ErrorDescription): string {
+  if (error.errors === undefined) return formatHeading(error)
+  return `${formatHeading(error)} [${error.errors.map(formatErrorText).join('; ')}]`
 }
 
 /** Drops stack frames before it shortens any message, so that a long stack cannot hide the root cause. */

@@ -3,12 +3,17 @@
  * which is first in, first out and knows no deadlines. Once that is longer than the timeout, every call fails. So calls are held
  * back in our queue, where they can be shed.
  *
- * There is no limit until calls show such a queue: they pile up, and none is fast any more (as in CoDel). A backend that gets slower
- * at any concurrency can look the same, so at first the limit only keeps a flood from doubling more than once a round trip. It
- * falls when calls time out behind each other, or at once to the backend's capacity when a flood is far beyond what can be answered
- * in time. Then it moves with each call, as a congestion window does.
+ * It has three phases:
+ *
+ * 1. Unlimited, until calls show such a queue: they pile up, and none is fast any more (as in CoDel).
+ * 2. Unconfirmed. A backend that gets slower at any concurrency can look the same, so the limit only keeps a flood from doubling
+ *    more than once a round trip.
+ * 3. Confirmed, when calls time out behind each other, or when a flood is far beyond what can be answered in time. The limit moves
+ *    with each call, as a congestion window does: it grows while answers meet a target latency, and falls otherwise.
+ *
+ * A limit that is no longer reached is lifted.
  */
-import { LatencyTrend } from './latency-trend.ts'
+import { LatencyTrend, SlowStreak, UsualLoad } from './backend-statistics.ts'
 
 export interface TimedCall {
   readonly arrivedMs: number
@@ -28,11 +33,9 @@ export interface Load {
 const limitMin = 2
 /** Room above the running calls, so that a limit holds nothing back unless they go on piling up. */
 const headroom = 1.25
-/** The evidence for a limit: so many calls in a row are slow, while at least `runningMin` run. */
+/** The evidence for a limit: so many calls in a row are slow, while at least `runningMin` run, and twice as many as usual. */
 const slowCallsMin = 8
 const runningMin = 16
-/** They must also be twice as many as in the mean of this time. */
-const usualOverMs = 10_000
 /** If the running calls grow by more than this factor during one call, the cause is hardly a drift of the latency. */
 const driftGrowthMax = 3
 /** Delays below this are noise, such as a garbage collection. */
@@ -47,6 +50,8 @@ const excessMin = 1.5
 const missesMin = 4
 /** How many answers must show that a lower limit has not made calls faster. */
 const proofCalls = 16
+/** Until so many calls have been answered, the base latency is unknown and every answer counts as fast. */
+const warmUpAnswers = 4
 
 export class BackendLimit {
   /** It can be fractional. */
@@ -56,29 +61,22 @@ export class BackendLimit {
   /** No call has been lost since the limit was set. */
   #isTentative = true
   #answers = 0
+  /** The moving average of the latency. */
   #meanMs = 0
-  #lastAnswerMs = 0
+  #lastLatencyMs = 0
   /** The latency without queueing. */
   #baseMs = Number.POSITIVE_INFINITY
-  /** How many calls run while they are fast. */
-  #usualRunning = 0
-  #fastAtMs: number | undefined
-  /** The fast answers of about the last `usualOverMs`, and the time that they span. */
-  #usualAnswers = 0
-  #usualSpanMs = 0
+  readonly #usual = new UsualLoad()
+  readonly #slow = new SlowStreak()
   readonly #trend = new LatencyTrend()
   /** When the limit was set from the capacity. Calls from before say nothing about it. */
   #cutAtMs = Number.NEGATIVE_INFINITY
   /** How many calls have run at the limit and met the target. */
   #provenRunning = 0
-  /** Since the last fast answer. */
-  #slowAnswers = 0
-  #slowCalls = 0
-  #firstSlow: { readonly sinceMs: number; readonly tookMs: number } | undefined
-  #slowestMs = 0
-  #runningMax = 0
   #lastStartMs = 0
+  /** When the limit was last reached. */
   #neededAtMs = 0
+  /** When a call last timed out. */
   #missedAtMs = Number.NEGATIVE_INFINITY
   /** The latest start among the calls that were answered within the target. */
   #timelyStartMs = Number.NEGATIVE_INFINITY
@@ -89,12 +87,12 @@ export class BackendLimit {
 
   /** A limit that rests on a forecast may delay calls, but is no reason to refuse them: the backend may yet speed up. */
   get isTentative(): boolean {
-    return this.#isTentative && this.#limit !== Number.POSITIVE_INFINITY
+    return this.#isTentative && !this.#isUnlimited
   }
 
   /** A waiting call has been shed, or has run out of time. */
   onShed(): void {
-    if (this.#limit !== Number.POSITIVE_INFINITY) this.#isTentative = false
+    if (!this.#isUnlimited) this.#isTentative = false
   }
 
   /** Beyond the limit, a call starts now and then, because calls that hang may hold all slots. */
@@ -107,56 +105,44 @@ export class BackendLimit {
     // After a pause, whatever had lowered the limit is over.
     const isAfterPause =
       call.runningAtStart === 1 && nowMs - this.#lastStartMs > this.#budgetMs(call)
-    if (isAfterPause && this.#limit !== Number.POSITIVE_INFINITY) this.#lift()
+    if (isAfterPause && !this.#isUnlimited) this.#lift()
     this.#lastStartMs = nowMs
   }
 
-  onAnswered(call: TimedCall, { running, waiting }: Load, nowMs: number): void {
+  onAnswered(call: TimedCall, load: Load, nowMs: number): void {
     const tookMs = nowMs - call.sinceMs
-    this.#answers += 1
-    this.#lastAnswerMs = tookMs
-    this.#meanMs += (tookMs - this.#meanMs) / Math.min(this.#answers, 16)
-    if (this.#answers >= 4) this.#baseMs = Math.min(this.#baseMs, this.#meanMs)
+    this.#recordLatency(tookMs)
     const targetMs = this.#targetMs(call)
-    const isFast = this.#answers < 4 || tookMs <= Math.min(2 * this.#baseMs + noiseMs, targetMs)
+    const fastMs = Math.min(2 * this.#baseMs + noiseMs, targetMs)
+    const isFast = this.#answers < warmUpAnswers || tookMs <= fastMs
+    const demand = load.running + load.waiting
     if (isFast) this.#trend.reset()
-    else this.#trend.add(tookMs, call.runningAtStart, running + waiting)
-    if (this.#misses < missesMin && this.#foreseesTimeouts(call, running + waiting))
-      this.#cut(call, nowMs)
-    if (this.#limit === Number.POSITIVE_INFINITY) {
-      // In a queue, all calls wait about equally long.
-      if (isFast) this.#onFast(call, running, nowMs)
-      else if (2 * tookMs < this.#slowestMs) this.#forgetSlowCalls()
-      else this.#onSlowAnswer(call, running, nowMs)
+    else this.#trend.add(tookMs, call.runningAtStart, demand)
+    if (!this.#isConfirmed && this.#predictsTimeouts(call, demand)) this.#cutToCapacity(call, nowMs)
+
+    if (this.#isUnlimited) {
+      this.#detectQueue(call, load.running, isFast, nowMs)
       return
     }
-    const ageMs = nowMs - call.arrivedMs
-    if (ageMs > this.patienceMs) this.patienceMs += (ageMs - this.patienceMs) / 8
-    const isReached = running + 1 > this.#limit
-    if (isReached) this.#neededAtMs = nowMs
-    if (this.#misses < missesMin) this.#onUnconfirmed(call, { running, waiting }, tookMs)
-    else if (tookMs <= targetMs) this.#onTimely(call, running, targetMs - tookMs, targetMs)
-    else if (call.sinceMs <= this.#cutAtMs) this.#onEarlier(call, running, tookMs)
-    else if (!this.#wasOvertaken(call, running, nowMs) && isReached) this.#onUntimely(call, nowMs)
-    if (nowMs - this.#neededAtMs <= unusedMs + (isFast ? 0 : 2 * this.#budgetMs(call))) return
-    this.#lift()
-    if (isFast) return
-    this.#baseMs = this.#meanMs
-    this.#usualRunning = running
+    this.#adjustLimit(call, load, targetMs, nowMs)
+    this.#liftIfUnused(call, load.running, isFast, nowMs)
   }
 
   /** The caller of a running call has gone, or its deadline has passed. */
   onAbandoned(call: TimedCall, running: number, nowMs: number): void {
-    if (this.#limit === Number.POSITIVE_INFINITY) {
+    if (this.#isUnlimited) {
       const tookMs = nowMs - call.sinceMs
       if (tookMs <= this.#baseMs) return
       // After a cold start the base is too high, and answers pass for fast until they are too late.
-      if (2 * this.#lastAnswerMs > tookMs) this.#slowAnswers += 1
+      if (2 * this.#lastLatencyMs > tookMs) this.#slow.answers += 1
       // A growing queue shows in slow answers before it does in timeouts. Timeouts alone are an outage.
-      if (this.#slowAnswers >= 2) this.#onSlow(running, nowMs, true)
+      if (this.#slow.answers >= 2) this.#onSlow(running, nowMs, true)
       return
     }
-    if (this.#wasOvertaken(call, running, nowMs)) return
+    if (this.#wasOvertaken(call)) {
+      this.#onOvertaken(call, running, nowMs)
+      return
+    }
     this.onLeft(call, nowMs)
     // It has started too late, which says nothing of the other queue.
     if (nowMs - call.sinceMs <= this.#targetMs(call)) return
@@ -170,37 +156,57 @@ export class BackendLimit {
   /** A caller has given up. */
   onLeft({ arrivedMs, deadlineMs }: TimedCall, nowMs: number): void {
     const ageMs = nowMs - arrivedMs
-    if (this.#limit === Number.POSITIVE_INFINITY) return
-    if (ageMs <= this.#baseMs + noiseMs || ageMs >= 0.8 * (deadlineMs - arrivedMs)) return
+    if (this.#isUnlimited) return
+    // Neither a caller that cancels at once nor one that waits for its deadline shows a timeout of its own.
+    const hasLeftAtOnce = ageMs <= this.#baseMs + noiseMs
+    const isNearDeadline = ageMs >= 0.8 * (deadlineMs - arrivedMs)
+    if (hasLeftAtOnce || isNearDeadline) return
     if (this.patienceMs === Number.POSITIVE_INFINITY) this.patienceMs = ageMs
     else this.patienceMs += (ageMs - this.patienceMs) / 8
   }
 
+  get #isUnlimited(): boolean {
+    return this.#limit === Number.POSITIVE_INFINITY
+  }
+
+  get #isConfirmed(): boolean {
+    return this.#misses >= missesMin
+  }
+
+  /** How long the caller will wait in all. */
   #budgetMs({ arrivedMs, deadlineMs }: TimedCall): number {
     return Math.min(deadlineMs - arrivedMs, this.patienceMs)
   }
 
+  /** The latency that the limit aims at. */
   #targetMs(call: TimedCall): number {
     return this.#baseMs + queueingShare * Math.max(0, this.#budgetMs(call) - this.#baseMs)
   }
 
+  #recordLatency(tookMs: number): void {
+    this.#answers += 1
+    this.#lastLatencyMs = tookMs
+    this.#meanMs += (tookMs - this.#meanMs) / Math.min(this.#answers, 16)
+    if (this.#answers >= warmUpAnswers) this.#baseMs = Math.min(this.#baseMs, this.#meanMs)
+  }
+
   /** Latency that rises by itself looks like a queue too, but then fewer calls are answered than before. */
-  get #answersFewer(): boolean {
-    return headroom * this.#trend.capacity * this.#usualSpanMs < this.#usualAnswers
+  get #hasThroughputFallen(): boolean {
+    return this.#usual.hasThroughputAbove(headroom * this.#trend.capacity)
   }
 
   /** It may be wrong, so it acts only while the calls that it holds back have time to spare. */
-  #foreseesTimeouts(call: TimedCall, demand: number): boolean {
-    if (!this.#trend.showsFlood || this.#answersFewer) return false
+  #predictsTimeouts(call: TimedCall, demand: number): boolean {
+    if (!this.#trend.showsFlood || this.#hasThroughputFallen) return false
     const budgetMs = this.#budgetMs(call)
-    if (2 * this.#lastAnswerMs > budgetMs) return false
+    if (2 * this.#lastLatencyMs > budgetMs) return false
     // A drift of the latency does not foretell a wait that is several times the present one.
     const backlogMs = demand / this.#trend.capacity
-    return backlogMs > Math.max(excessMin * budgetMs, 4 * this.#lastAnswerMs)
+    return backlogMs > Math.max(excessMin * budgetMs, 4 * this.#lastLatencyMs)
   }
 
   /** By Little's law, so many calls meet the target. */
-  #cut(call: TimedCall, nowMs: number): void {
+  #cutToCapacity(call: TimedCall, nowMs: number): void {
     this.#provenRunning = Math.max(limitMin, this.#trend.capacity * this.#targetMs(call))
     this.#limit = Math.min(this.#limit, this.#provenRunning)
     this.#misses = missesMin
@@ -208,57 +214,82 @@ export class BackendLimit {
     this.#neededAtMs = nowMs
   }
 
-  /** A call from before the cut that was much faster than the capacity allows refutes it. */
-  #onEarlier(call: TimedCall, running: number, tookMs: number): void {
-    if (call.runningAtStart / tookMs <= (2 * this.#provenRunning) / this.#targetMs(call)) return
-    this.#misses = 0
-    this.#limit = headroom * Math.max(running, call.runningAtStart)
-  }
-
-  #onFast(call: TimedCall, running: number, nowMs: number): void {
-    const gapMs = nowMs - (this.#fastAtMs ?? call.sinceMs)
-    const weight = Math.min(0.25, gapMs / usualOverMs)
-    this.#usualAnswers = this.#usualAnswers * (1 - weight) + 1
-    this.#usualSpanMs = this.#usualSpanMs * (1 - weight) + gapMs
-    this.#usualRunning += (running - this.#usualRunning) * weight
-    this.#fastAtMs = nowMs
-    this.#forgetSlowCalls()
-  }
-
-  #forgetSlowCalls(): void {
-    this.#firstSlow = undefined
-    this.#slowestMs = 0
-    this.#slowAnswers = 0
-    this.#slowCalls = 0
-    this.#runningMax = 0
+  #detectQueue(call: TimedCall, running: number, isFast: boolean, nowMs: number): void {
+    if (isFast) {
+      this.#usual.addFastAnswer(call.sinceMs, running, nowMs)
+      this.#slow.reset()
+      return
+    }
+    // In a queue, all calls wait about equally long.
+    const isFarBelowSlowest = 2 * (nowMs - call.sinceMs) < this.#slow.slowestMs
+    if (isFarBelowSlowest) this.#slow.reset()
+    else this.#onSlowAnswer(call, running, nowMs)
   }
 
   /** In a growing queue, later calls take longer. After a freeze all answers are slow too, but later calls have waited less. */
   #onSlowAnswer({ sinceMs, runningAtStart }: TimedCall, running: number, nowMs: number): void {
     const tookMs = nowMs - sinceMs
-    this.#slowAnswers += 1
-    this.#slowestMs = Math.max(this.#slowestMs, tookMs)
-    this.#firstSlow ??= { sinceMs, tookMs }
-    const isGrowing =
-      sinceMs >= this.#firstSlow.sinceMs && tookMs >= headroom * this.#firstSlow.tookMs
-    const mayBeDrift = this.#answersFewer && running < driftGrowthMax * runningAtStart
+    this.#slow.answers += 1
+    this.#slow.slowestMs = Math.max(this.#slow.slowestMs, tookMs)
+    this.#slow.first ??= { sinceMs, tookMs }
+    const { first } = this.#slow
+    const isGrowing = sinceMs >= first.sinceMs && tookMs >= headroom * first.tookMs
+    const mayBeDrift = this.#hasThroughputFallen && running < driftGrowthMax * runningAtStart
     this.#onSlow(running, nowMs, isGrowing && !mayBeDrift)
   }
 
+  /** Sets the first limit when there is enough evidence. */
   #onSlow(running: number, nowMs: number, suggestsQueue: boolean): void {
-    this.#slowCalls += 1
-    this.#runningMax = Math.max(this.#runningMax, running)
-    if (!suggestsQueue || this.#slowCalls < slowCallsMin) return
-    if (running < Math.max(runningMin, 2 * this.#usualRunning)) return
-    this.#limit = headroom * this.#runningMax
-    this.#provenRunning = this.#usualRunning
+    this.#slow.calls += 1
+    this.#slow.runningMax = Math.max(this.#slow.runningMax, running)
+    if (!suggestsQueue || this.#slow.calls < slowCallsMin) return
+    if (running < Math.max(runningMin, 2 * this.#usual.running)) return
+    this.#limit = headroom * this.#slow.runningMax
+    this.#provenRunning = this.#usual.running
     this.#neededAtMs = nowMs
   }
 
-  /** A call that a later one has passed was slow by itself. If that was much later, it has kept others waiting for nothing. */
-  #wasOvertaken({ sinceMs }: TimedCall, running: number, nowMs: number): boolean {
-    if (this.#timelyStartMs > (sinceMs + nowMs) / 2) this.#grow(running, 1)
+  #adjustLimit(call: TimedCall, load: Load, targetMs: number, nowMs: number): void {
+    const { running } = load
+    const tookMs = nowMs - call.sinceMs
+    const ageMs = nowMs - call.arrivedMs
+    if (ageMs > this.patienceMs) this.patienceMs += (ageMs - this.patienceMs) / 8
+    const isReached = running + 1 > this.#limit
+    if (isReached) this.#neededAtMs = nowMs
+
+    if (!this.#isConfirmed) this.#onUnconfirmed(call, load, tookMs)
+    else if (tookMs <= targetMs) this.#onTimely(call, running, targetMs - tookMs, targetMs)
+    else if (call.sinceMs <= this.#cutAtMs) this.#onStartedBeforeCut(call, running, tookMs)
+    else if (this.#wasOvertaken(call)) this.#onOvertaken(call, running, nowMs)
+    else if (isReached) this.#onLate(call, nowMs)
+  }
+
+  #liftIfUnused(call: TimedCall, running: number, isFast: boolean, nowMs: number): void {
+    const graceMs = isFast ? 0 : 2 * this.#budgetMs(call)
+    if (nowMs - this.#neededAtMs <= unusedMs + graceMs) return
+    this.#lift()
+    if (isFast) return
+    // Calls are slow although none is held back, so this is the backend's new normal.
+    this.#baseMs = this.#meanMs
+    this.#usual.running = running
+  }
+
+  /** A call that was much faster than the estimated capacity allows refutes the estimate. */
+  #onStartedBeforeCut(call: TimedCall, running: number, tookMs: number): void {
+    const callsPerMs = call.runningAtStart / tookMs
+    if (callsPerMs <= (2 * this.#provenRunning) / this.#targetMs(call)) return
+    this.#misses = 0
+    this.#limit = headroom * Math.max(running, call.runningAtStart)
+  }
+
+  /** A call that a later one has passed was slow by itself, because a queue is first in, first out. */
+  #wasOvertaken({ sinceMs }: TimedCall): boolean {
     return this.#timelyStartMs > sinceMs
+  }
+
+  /** If a much later call has passed it, its slot has kept others waiting for nothing. */
+  #onOvertaken({ sinceMs }: TimedCall, running: number, nowMs: number): void {
+    if (this.#timelyStartMs > (sinceMs + nowMs) / 2) this.#grow(running, 1)
   }
 
   /** Any answer is good enough until calls time out. */
@@ -278,17 +309,20 @@ export class BackendLimit {
       // It need not climb all the way back after an outage. If the capacity has fallen, each try is smaller.
       this.#provenRunning /= 2
       this.#limit = this.#provenRunning
-    } else if (running + 1 > this.#limit)
+    } else if (running + 1 > this.#limit) {
       this.#provenRunning += (call.runningAtStart - this.#provenRunning) / 16
-    this.#grow(running, Math.min(1, spareMs / Math.max(1, targetMs - this.#baseMs)) ** 2)
+    }
+    const spareShare = Math.min(1, spareMs / Math.max(1, targetMs - this.#baseMs))
+    this.#grow(running, spareShare ** 2)
   }
 
+  /** A limit that is far above the running calls is untested, and does not grow. */
   #grow(running: number, slots: number): void {
     if (headroom * running + 1 > this.#limit) this.#limit += slots
   }
 
   /** Lowers the limit. If half of it brings no faster answers, they are slow for another reason, and it is restored. */
-  #onUntimely(call: TimedCall, nowMs: number): void {
+  #onLate(call: TimedCall, nowMs: number): void {
     this.#descent ??= descentFrom(this.#limit, 0)
     const descent = this.#descent
     this.#limit = Math.max(limitMin, this.#limit - 0.25)
@@ -303,7 +337,8 @@ export class BackendLimit {
     descent.answers += 1
     descent.meanMs += (nowMs - call.sinceMs - descent.meanMs) / descent.answers
     if (descent.answers < Math.min(proofCalls, 2 * this.#limit)) return
-    if (descent.meanMs < 0.8 * descent.slowestMs) {
+    const hasHelped = descent.meanMs < 0.8 * descent.slowestMs
+    if (hasHelped) {
       this.#descent = descentFrom(this.#limit, descent.meanMs)
       if (this.#limit === limitMin) this.#descent.halvedAtMs = nowMs
       return
@@ -322,10 +357,11 @@ export class BackendLimit {
     this.#descent = undefined
     this.#isTentative = true
     this.#trend.reset()
-    this.#forgetSlowCalls()
+    this.#slow.reset()
   }
 }
 
+/** An experiment: does half the limit make answers faster? */
 interface Descent {
   readonly fromLimit: number
   slowestMs: number

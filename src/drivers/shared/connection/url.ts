@@ -62,9 +62,12 @@ export function parseConnectionUrl(input: string, rules: UrlRules): ConnectionUr
   const [, name = '', authority = '', path = '', search, fragment] = parts
   const scheme = name.toLowerCase()
   if (!rules.schemes.includes(scheme)) refuse(`has the scheme "${scheme}"`)
-  const isPathAmbiguous = path.includes('@') && !(rules.isAtInPath && /@|^[^:]*$/.test(authority))
+  // In "user:pass/word@host" the password passes for a port, and the real host for a part of the path.
+  const mayBeCutLogin = authority.includes(':') && !authority.includes('@')
+  const isPathAmbiguous = path.includes('@') && (!rules.isAtInPath || mayBeCutLogin)
   // An "@" is valid in the value of a parameter. Anywhere else after the host, it marks the end of an unencoded password.
-  if (fragment !== undefined || isPathAmbiguous || /(^|&)[^=&]*@/.test(search ?? '')) {
+  const isAtInParameterName = /(^|&)[^=&]*@/.test(search ?? '')
+  if (fragment !== undefined || isPathAmbiguous || isAtInParameterName) {
     refuse('has a "#", or an "@" after its host', encodingAdvice)
   }
   const at = authority.lastIndexOf('@')
@@ -130,13 +133,12 @@ export function addressesOf({ hosts }: ConnectionUrl, portDefault: number): read
  */
 export function noClientError(subject: string, input: unknown, expected: string): Error {
   const isAbsent = input === undefined || input === null
-  const kind = Array.isArray(input)
-    ? 'a list'
-    : typeof input === 'object'
-      ? 'an object'
-      : `a ${typeof input}`
   const hint = isAbsent ? ' (is an environment variable not set?)' : ''
-  return new InvalidArgumentError(
-    `${subject} is ${isAbsent ? input : kind}; expected ${expected}${hint}`,
-  )
+  return new InvalidArgumentError(`${subject} is ${kindOf(input)}; expected ${expected}${hint}`)
+}
+
+function kindOf(input: unknown): string {
+  if (input === undefined || input === null) return String(input)
+  if (Array.isArray(input)) return 'a list'
+  return typeof input === 'object' ? 'an object' : `a ${typeof input}`
 }
