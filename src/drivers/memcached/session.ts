@@ -49,7 +49,9 @@ export function openSession(stream: Stream, onClose: () => void): Session {
     } else if (!request.isGreeting && /^(CLIENT_)?ERROR$/.test(reply.code)) {
       // The server may have read a value as a command, so later replies cannot be matched.
       end(`${formatReply(reply)}; expected memcached 1.6.13 or newer`)
-    } else if (request.replies.push(reply) === request.count) {
+    } else {
+      request.replies.push(reply)
+      if (request.replies.length !== request.count) return
       pending.shift()
       request.resolve(request.replies)
     }

@@ -78,7 +78,10 @@ export function postgresEntries(
     const rows = await connection.query<{ key: string }>(writeStatement, [
       scope(space),
       sorted.map(({ key }) => key),
-      sorted.map((one) => (mayCreate(one) ? null : one.expected === 'present' ? 0 : one.expected)),
+      sorted.map((one) => {
+        if (mayCreate(one)) return null
+        return one.expected === 'present' ? 0 : one.expected
+      }),
       sorted.map(({ value = null, expiresInMs }) => (expiresInMs === 0 ? '' : value)),
       sorted.map(({ expiresInMs = null }) => expiresInMs),
       sorted.filter(({ expected }) => expected === 'absent').map(({ key }) => key),

@@ -117,7 +117,10 @@ export function write<Name extends 'putObject' | 'deleteObject', Reply>(
         mayBeApplied ||= isUnseen || ![cause, ...failures].every(isNotApplied)
         const isGone = isAbsent(cause) && ('IfMatch' in input || method === 'deleteObject')
         if (status === 412 || isGone) return { exists: !isGone, isInDoubt: mayBeApplied }
-        if (isClockSkew(cause) && skews++ === 0) continue
+        if (isClockSkew(cause) && skews === 0) {
+          skews += 1
+          continue
+        }
         if (status === 409 && conflicts < conflictsMax) {
           const { timers = realTimers } = timing
           await new Promise<void>((resolve) => timers.schedule(25 * 2 ** conflicts, resolve))

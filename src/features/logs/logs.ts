@@ -181,7 +181,8 @@ async function* toLogLines(groups: AsyncIterable<StoredLine[]>, limit = Number.P
       const isData = isTimeGuessed && Math.abs(atMs - orderMs) > clockSkewMaxMs
       const at = new Date(isData ? orderMs : atMs)
       yield { id, at, level, text, raw, trace, process, machine, file, position }
-      if (--left === 0) return
+      left -= 1
+      if (left === 0) return
     }
   }
 }

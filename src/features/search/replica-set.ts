@@ -99,7 +99,8 @@ function createHedgedReader(
           timer.cancel()
           resolve(response.value)
         } catch (error) {
-          if (errors.push(error) === replicas.length)
+          errors.push(error)
+          if (errors.length === replicas.length)
             reject(errors.find((one) => outcomeOf(one) === 'invalid') ?? errors[0])
           await tryNext()
         }

@@ -247,7 +247,9 @@ function beginCall(tracked: Tracked): () => void {
   let hasEnded = false
   tracked.calls += 1
   return () => {
-    if (!hasEnded && --tracked.calls === 0) tracked.onIdle?.()
+    if (hasEnded) return
     hasEnded = true
+    tracked.calls -= 1
+    if (tracked.calls === 0) tracked.onIdle?.()
   }
 }

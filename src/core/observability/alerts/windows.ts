@@ -35,7 +35,8 @@ function slidingSum({ runtime }: HoldfastNode, windowMs: number): SlidingSum {
     add(by) {
       const [last, slot] = [filled.at(-1), currentSlot()]
       if (last?.slot === slot) last.sum += by
-      else if (filled.push({ slot, sum: by }) > slots + 1) filled.shift()
+      else filled.push({ slot, sum: by })
+      if (filled.length > slots + 1) filled.shift()
     },
     sum(slotsBack) {
       const first = currentSlot() - slotsBack

@@ -101,7 +101,8 @@ export class SeriesTable {
 
   #remember(path: readonly string[], series: Series): void {
     if (path.length > 2 * labelsMax || path.some((step) => String(step).length > lengthMax)) return
-    if (++this.#paths > 2 * this.#seriesMax) this.#forgetPaths()
+    this.#paths += 1
+    if (this.#paths > 2 * this.#seriesMax) this.#forgetPaths()
     let trie = this.#trie
     for (const step of path) {
       const next = trie.get(step) ?? new Trie()

@@ -23,8 +23,10 @@ export const anyOf = (conditions: readonly TextCondition[]): TextCondition =>
 export const partsOf = (condition: Exclude<TextCondition, string>): readonly TextCondition[] =>
   'all' in condition ? condition.all : condition.any
 
-export const termsOf = (condition: TextCondition | undefined): readonly string[] =>
-  typeof condition === 'object' ? partsOf(condition).flatMap(termsOf) : condition ? [condition] : []
+export function termsOf(condition: TextCondition | undefined): readonly string[] {
+  if (typeof condition === 'object') return partsOf(condition).flatMap(termsOf)
+  return condition ? [condition] : []
+}
 
 export type WordConditions = Pick<SearchConditions, 'words' | 'otherWords' | 'phrases' | 'text'>
 

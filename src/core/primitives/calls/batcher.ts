@@ -58,11 +58,14 @@ export function createBatcher<Request, Response>(
     let weightLeft = weight?.max ?? 1
     for (const entry of pending) {
       if (batch.length === sizeMax || weightLeft <= 0) break
-      if (keyOf && keys.size === keys.add(keyOf(entry.request)).size) later.push(entry)
-      else {
-        batch.push(entry)
-        weightLeft -= weight?.of(entry.request) ?? 0
+      const key = keyOf?.(entry.request)
+      if (key !== undefined && keys.has(key)) {
+        later.push(entry)
+        continue
       }
+      if (key !== undefined) keys.add(key)
+      batch.push(entry)
+      weightLeft -= weight?.of(entry.request) ?? 0
     }
     pending = later.concat(pending.slice(batch.length + later.length))
     return batch

@@ -110,7 +110,8 @@ export function trackWrites(node: HoldfastNode, subject: string): PendingWrites 
         if (hasEnded) return
         hasEnded = true
         endCall()
-        if (--group.size > 0) return
+        group.size -= 1
+        if (group.size > 0) return
         if (group.startNext === undefined) lastGroups.delete(id)
         else group.startNext()
       },

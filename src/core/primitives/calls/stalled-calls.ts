@@ -54,8 +54,8 @@ export class StalledCalls {
     let timer = checkIn(stalledAfterMinMs)
     return (hasSucceeded) => {
       timer.cancel()
-      if (hasSucceeded && this.#recentMs.push(clock.monotonicMs() - beganMs) > samplesMax)
-        this.#recentMs.shift()
+      if (hasSucceeded) this.#recentMs.push(clock.monotonicMs() - beganMs)
+      if (this.#recentMs.length > samplesMax) this.#recentMs.shift()
       if (isStalled) this.#add(-1, -(bytes ?? 0))
     }
   }

@@ -148,7 +148,8 @@ export function leaseHolder(
 
   function onEmpty(queue: LeaseWaitQueue): void {
     const tries = tryOnceQueues.get(queue.name)?.all
-    if (tries?.delete(queue) && tries.size === 0) tryOnceQueues.delete(queue.name)
+    const wasTry = tries?.delete(queue)
+    if (wasTry && tries?.size === 0) tryOnceQueues.delete(queue.name)
     if (queues.get(queue.name) === queue) queues.delete(queue.name)
   }
 
@@ -280,13 +281,18 @@ function createContext(
     holdMaxMs: holdMaxMs ?? Number.POSITIVE_INFINITY,
     holder,
     fair,
-    sharing: shared === undefined ? (capacity === 1 ? undefined : { capacity }) : { shared },
+    sharing: sharingOf(capacity, shared),
     onLost: lost,
     reportShed: shedReporter(runtime, observer, options.subject ?? 'a lease'),
     releases: new Set(),
     retriesEndMs: noLimit,
     isClosed: false,
   }
+}
+
+function sharingOf(capacity: number, shared: boolean | undefined): HolderContext['sharing'] {
+  if (shared !== undefined) return { shared }
+  return capacity === 1 ? undefined : { capacity }
 }
 
 /** Counts each caller that is turned away, and warns once for each overload, as a `FairQueue` does. */

@@ -70,7 +70,8 @@ export function datagramFallback(events: FallbackEvents): DatagramFallback {
     route(address, nowMs) {
       const path = getPath(address)
       const requestsStream = isSilent(path, nowMs)
-      if (path.missedResponses++ === 0) path.sinceMs = nowMs
+      if (path.missedResponses === 0) path.sinceMs = nowMs
+      path.missedResponses += 1
       if (!requestsStream && nowMs >= path.streamRequestedUntilMs) return byDatagram
       const datagram = nowMs - path.probedAtMs >= probeEveryMs
       if (datagram) path.probedAtMs = nowMs
@@ -80,7 +81,8 @@ export function datagramFallback(events: FallbackEvents): DatagramFallback {
       const path = getPath(address)
       path.missedResponses = 0
       path.firstStreamAtMs = undefined
-      if (blocked.delete(address) && blocked.size === 0) events.unblocked(address)
+      const wasBlocked = blocked.delete(address)
+      if (wasBlocked && blocked.size === 0) events.unblocked(address)
     },
     onStream(address, nowMs, requestsStream) {
       const path = getPath(address)
@@ -88,7 +90,8 @@ export function datagramFallback(events: FallbackEvents): DatagramFallback {
       if (!isSilent(path, nowMs) || blocked.has(address)) return
       path.firstStreamAtMs ??= nowMs
       if (nowMs - path.firstStreamAtMs < confirmAfterMs) return
-      if (blocked.add(address).size === 1) events.blocked(address)
+      blocked.add(address)
+      if (blocked.size === 1) events.blocked(address)
     },
   }
 }

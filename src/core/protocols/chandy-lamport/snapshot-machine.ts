@@ -233,7 +233,8 @@ export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> 
     // If two restart, the old pair and the new pair can each exchange markers. Their reports make no cut together.
     const [first = report] = reports.values()
     if (first.incarnations !== incarnations) return
-    if (reports.set(from, report).size < this.#options.members.length) return
+    reports.set(from, report)
+    if (reports.size < this.#options.members.length) return
     this.#collecting.delete(number)
     const cut = new Map([...reports].map(([member, { local }]) => [member, local]))
     this.#events.push({ kind: 'done', number, cut })

@@ -56,7 +56,8 @@ export abstract class Replica {
   sweep(): void {
     let left = Math.min(sweepKeysMax, this.deleted.size)
     for (const key of this.deleted) {
-      if (left-- === 0) return
+      if (left === 0) return
+      left -= 1
       this.deleted.delete(key)
       this.deleted.add(key)
       this.put(key, [], Infinity)

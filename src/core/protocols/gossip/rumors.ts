@@ -37,7 +37,8 @@ export class Rumors<Item> {
   /** Replaces an older rumor with the same key. */
   add(key: string, item: Item, bytes: number): void {
     this.delete(key)
-    if (this.queue.push({ key, item, bytes, sent: 0 }) > this.sizeMax) this.queue.shift()
+    this.queue.push({ key, item, bytes, sent: 0 })
+    if (this.queue.length > this.sizeMax) this.queue.shift()
   }
 
   delete(key: string): void {

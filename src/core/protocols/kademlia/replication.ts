@@ -82,7 +82,8 @@ function storeReplicas(
   let isInDoubt = false
   function settle(holder: Target | undefined): void {
     if (holder !== undefined) holders.push(holder.address)
-    if (--unsettled === 0) done(holders, isInDoubt)
+    unsettled -= 1
+    if (unsettled === 0) done(holders, isInDoubt)
   }
   function storeNext(): void {
     let candidate = candidates[next++]

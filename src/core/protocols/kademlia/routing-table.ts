@@ -93,7 +93,9 @@ export class RoutingTable {
   isAmongClosest(member: Member, target: number, count: number): boolean {
     let closer = 0
     for (const contact of this.contacts.values()) {
-      if (isCloser(target, contact, member) && ++closer === count) return false
+      if (!isCloser(target, contact, member)) continue
+      closer += 1
+      if (closer === count) return false
     }
     return true
   }

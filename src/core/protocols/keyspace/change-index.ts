@@ -35,7 +35,9 @@ export function changeIndex(size: number, isCurrent: (change: Change) => boolean
         for (let index = changes.length - 1; index >= 0; index -= 1) {
           const change = changes[index] as Change
           if (change.time <= (base[change.member] ?? 0)) break
-          if (isCurrent(change) && keys.add(change.key).size > countMax) return undefined
+          if (!isCurrent(change)) continue
+          keys.add(change.key)
+          if (keys.size > countMax) return undefined
         }
       }
       return keys

@@ -125,7 +125,8 @@ export function createExchange(context: Context, peer: string, rounds: Rounds): 
     currentRound.transfer = reply.transfer
     if (reply.page !== currentRound.pages.length) return
     if (exchange.answered === 0) exchange.firstPages += 1
-    if (currentRound.pages.push(reply.delta.entries) < reply.pages) sendSync(currentRound)
+    currentRound.pages.push(reply.delta.entries)
+    if (currentRound.pages.length < reply.pages) sendSync(currentRound)
     else if (reply.pages === 1) complete(currentRound.round, reply.delta)
     else complete(currentRound.round, { ...reply.delta, entries: currentRound.pages.flat() })
   }

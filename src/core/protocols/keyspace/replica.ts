@@ -135,7 +135,8 @@ export function createReplica(member: number, stored: Stored): Replica {
     collect(stable) {
       let left = collectedMax
       for (const key of tombstones) {
-        if (left-- === 0 || !get(key).every((version) => includes(stable, version))) return
+        if (left === 0 || !get(key).every((version) => includes(stable, version))) return
+        left -= 1
         advance(header.vector, get(key).reduce(withDot, header.collected))
         put(key, none)
       }

@@ -18,7 +18,8 @@ export const noBallot: Ballot = { round: 0, node: '' }
 /** Compares by round and then by name. The result is negative if `left` is lower. */
 export function compareBallots(left: Ballot, right: Ballot): number {
   if (left.round !== right.round) return left.round - right.round
-  return left.node < right.node ? -1 : left.node > right.node ? 1 : 0
+  if (left.node === right.node) return 0
+  return left.node < right.node ? -1 : 1
 }
 
 /** Whether two ballots are equal. */

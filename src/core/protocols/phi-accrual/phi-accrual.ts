@@ -117,7 +117,8 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     const { nowMs } = this.clock
     const { everyMs } = this.settings
     this.dueMs = nowMs + everyMs / 4
-    if (this.checks++ % 4 === 0) this.broadcast('heartbeat', this.addresses())
+    if (this.checks % 4 === 0) this.broadcast('heartbeat', this.addresses())
+    this.checks += 1
     for (const peer of this.others.values()) {
       const { member } = peer
       if (!isPresent(member.state)) {

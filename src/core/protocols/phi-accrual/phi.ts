@@ -37,8 +37,8 @@ export class IntervalWindow {
   }
 
   add(intervalMs: number): void {
-    const dropped =
-      this.intervals.push(intervalMs) > this.sizeMax ? (this.intervals.shift() ?? 0) : 0
+    this.intervals.push(intervalMs)
+    const dropped = this.intervals.length > this.sizeMax ? (this.intervals.shift() ?? 0) : 0
     this.sum += intervalMs - dropped
     this.squares += intervalMs ** 2 - dropped ** 2
   }

@@ -64,7 +64,11 @@ export function createRateQueue(node: HoldfastNode): RateQueue {
   function offerTake({ store, requests, attempt, waitMs }: QueuedTake, respond: Respond): void {
     const hotKey = requests.find(isHot)?.key
     let group = hotKey === undefined ? undefined : JSON.stringify(requests)
-    if (group !== undefined && groups.get(group)?.push(respond)) return
+    const equalTakes = group === undefined ? undefined : groups.get(group)
+    if (equalTakes !== undefined) {
+      equalTakes.push(respond)
+      return
+    }
     const callers = [respond]
     function respondToAll(answers: RateAnswer | RateAnswer[] | Undecided | Promise<never>): void {
       for (const [index, caller] of callers.entries())

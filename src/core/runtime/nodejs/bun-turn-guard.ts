@@ -50,7 +50,8 @@ export function createBunTurnGuard(): (listener: TurnListener) => () => void {
 
   return (listener) => {
     const turn = { sharedBy: listener.isShared ? listener : undefined }
-    if (open.add(turn).size === 1) restore = filterRejections(take)
+    open.add(turn)
+    if (open.size === 1) restore = filterRejections(take)
     const endExclusive = listener.isShared ? undefined : beginExclusive(listener)
     return () => {
       endExclusive?.()

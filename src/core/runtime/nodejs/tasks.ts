@@ -52,7 +52,8 @@ let restore = (): void => {}
 export function guardTurn(listener: TurnListener): () => void {
   if (isBun) return processWide('turns.bunGuard', createBunTurnGuard)(listener)
   const turn: Turn = { listener }
-  if (turns.push(turn) === 1) restore = intercept()
+  turns.push(turn)
+  if (turns.length === 1) restore = intercept()
   // A tick that a microtask schedules runs after all microtasks, when the function is waiting again.
   if (listener.isShared) queueMicrotask(() => process.nextTick(trackForeignPromises, turn))
   return () => {

@@ -78,7 +78,8 @@ function requireDepth(text: string, depthMax: number): void {
     const code = text.charCodeAt(at)
     if (code === quote) at = stringEnd(text, at)
     else if (code === 93 || code === 125) depth -= 1
-    else if ((code === 91 || code === 123) && ++depth > depthMax) {
+    else if (code === 91 || code === 123) depth += 1
+    if (depth > depthMax) {
       throw new InvalidArgumentError(
         `the JSON is nested more than ${depthMax} levels deep; expected at most that many`,
       )

@@ -80,7 +80,8 @@ function quoteEnd(sql: string, from: number, mark: string, hasEscapes: boolean):
     let backslashes = 0
     while (hasEscapes && sql[at - backslashes - 1] === '\\') backslashes += 1
     if (backslashes % 2 === 1) continue
-    if (sql[++at] !== mark) return at
+    at += 1
+    if (sql[at] !== mark) return at
   }
   return sql.length
 }

@@ -60,7 +60,8 @@ export function memberDirectory(runtime: Runtime, options: DirectoryOptions): Me
     }
     const current = learned().length > 0 ? learned() : given
     const fallbacks = given.filter((address) => !current.includes(address))
-    if (attempts++ < current.length || fallbacks.length === 0) {
+    attempts += 1
+    if (attempts <= current.length || fallbacks.length === 0) {
       return current[next++ % current.length] ?? ''
     }
     attempts = 0

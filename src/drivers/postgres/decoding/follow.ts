@@ -83,7 +83,8 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
         (change.relation?.relationOid ?? 0) >>> 0 !== table
       )
         return
-      if (held.push({ xid, seq: String(change.new.seq) }) <= heldMax) wakes.notify()
+      held.push({ xid, seq: String(change.new.seq) })
+      if (held.length <= heldMax) wakes.notify()
       else onError(new LimitExceededError(`${heldMax} rows wait to become visible`))
     },
   })

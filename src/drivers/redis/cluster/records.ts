@@ -188,7 +188,8 @@ async function listAcrossBuckets<Item extends { readonly key: string }>(
   const sort = () => fetched.sort((a, b) => Buffer.compare(b.order, a.order))
   const records: Item[] = []
   for (let next = sort().pop(); next !== undefined; next = fetched.pop()) {
-    if (records.push(next.record) === page.limit) break
+    records.push(next.record)
+    if (records.length === page.limit) break
     if (!next.mayContinue) continue
     fetched.push(...(await readChunk(next.store, next.record.key)))
     sort()

@@ -22,7 +22,8 @@ export async function liveKeys(indexes: KeyIndexes, range: KeyRange): Promise<re
   const rest = (): KeyRange => ({ from, before: range.before, limit: range.limit - found.length })
   for (;;) {
     const { keys, next } = await indexes.byKey(rest(), budget)
-    if (found.push(...keys) === range.limit || next === undefined) return found
+    found.push(...keys)
+    if (found.length === range.limit || next === undefined) return found
     from = next
     if (budget === indexes.budgetMax) continue
     budget = Math.min(4 * budget, indexes.budgetMax)

@@ -208,7 +208,9 @@ export function createPullConsumer(source: PullSource, options: PullConsumerOpti
   }
 
   function postpone(entry: PendingSettlement): void {
-    if (postponed.push(entry) > 1) return
+    postponed.push(entry)
+    // The first entry has started the timer.
+    if (postponed.length > 1) return
     timers.schedule(postponeMs, () => {
       pending = pending.concat(postponed)
       postponed = []

@@ -83,7 +83,8 @@ export function buildPostings(
       count = { word, documents: 0, occurrences: 0 }
       tally.set(word, count)
     }
-    if (count.occurrences++ === 0) counts.push(count)
+    if (count.occurrences === 0) counts.push(count)
+    count.occurrences += 1
   }
   const terms = [anyTerm]
   const repeats: [string, number][] = []

@@ -50,8 +50,10 @@ export type Change =
   | { readonly set: string; readonly value: string; readonly version: number }
   | { readonly delete: string; readonly version: number }
 
-export const pathOf = (change: Change): string =>
-  'create' in change ? change.create : 'set' in change ? change.set : change.delete
+export function pathOf(change: Change): string {
+  if ('create' in change) return change.create
+  return 'set' in change ? change.set : change.delete
+}
 
 export type Acl = readonly {
   readonly permissions: number

@@ -63,7 +63,9 @@ export function createBlockStore(
       const flush = () =>
         Promise.all(names.splice(0).map((name) => objects.delete(`${folder}/${name}`)))
       for await (const name of objects.list(folder)) {
-        if (isUnwanted(name) && names.push(name) === concurrentDeletesMax) await flush()
+        if (!isUnwanted(name)) continue
+        names.push(name)
+        if (names.length === concurrentDeletesMax) await flush()
       }
       await flush()
     },

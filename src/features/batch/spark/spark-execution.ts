@@ -198,7 +198,8 @@ async function* streamResponses(
         failures = 0
         continue
       }
-      if (failures++ === 0) deadlineMs = performance.now() + client.reconnectMs
+      if (failures === 0) deadlineMs = performance.now() + client.reconnectMs
+      failures += 1
       if (performance.now() >= deadlineMs) throw error
       const message = `lost the connection to Spark at ${client.address}: ${error.message}`
       notify(reconnecting, new UnavailableError(message, { cause: error }))

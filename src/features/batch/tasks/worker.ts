@@ -173,7 +173,11 @@ function createYielder({ clock, timers }: Runtime, signal: AbortSignal): Attempt
   let quickReadings = 0
   let unread = 0
   let yielding: Promise<void> | undefined
-  return () => (unread-- > 0 ? undefined : read())
+  return () => {
+    if (unread === 0) return read()
+    unread -= 1
+    return undefined
+  }
 
   function read(): Promise<void> | undefined {
     const nowMs = clock.wallMs()

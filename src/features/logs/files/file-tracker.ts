@@ -186,7 +186,10 @@ async function claimSuccessors(tracking: Tracking, candidates: Set<Unclaimed>): 
   const lost = [...tracking.tails].filter(({ file }) => file === undefined)
   const ids = new Set(lost.map(({ fileId }) => fileId))
   const paths = new Set(lost.map(({ name }) => name))
-  const turnOf = ({ file }: Unclaimed) => (paths.has(file.path) ? 2 : ids.has(file.id) ? 0 : 1)
+  const turnOf = ({ file }: Unclaimed): number => {
+    if (paths.has(file.path)) return 2
+    return ids.has(file.id) ? 0 : 1
+  }
   for (const candidate of [...candidates].sort((a, b) => turnOf(a) - turnOf(b))) {
     const match = await bestMatch(tracking.files, candidate, tracking.tails)
     if (match === undecided || match?.kind !== 'successor') continue

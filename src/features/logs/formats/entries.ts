@@ -179,12 +179,7 @@ export function splitEntries(
     const start = ends[index - 1] ?? 0
     // A writer that does not append leaves a hole of zeros after a truncation.
     const decoded = reader.decode(bytes.subarray(start, end)).replaceAll('\0', '')
-    const line = unwrapLine(
-      decoded.slice(
-        0,
-        decoded.endsWith('\r\n') ? -2 : /[\r\n]/.test(decoded.at(-1) ?? '') ? -1 : undefined,
-      ),
-    )
+    const line = unwrapLine(withoutLineEnd(decoded))
     const entry = latest.get(line.stream)
     if (
       entry &&
@@ -227,4 +222,9 @@ export function firstPendingPosition(
     if (end > position || (waitsForOpen && isOpen)) position = start
   }
   return position
+}
+
+function withoutLineEnd(line: string): string {
+  if (line.endsWith('\r\n')) return line.slice(0, -2)
+  return line.endsWith('\n') || line.endsWith('\r') ? line.slice(0, -1) : line
 }

@@ -25,8 +25,11 @@ const byLetter: Readonly<Record<string, LogLevel>> = {
   F: 'error',
 }
 
-const levelOfSyslog = (severity: number): LogLevel =>
-  severity < 4 ? 'error' : severity === 4 ? 'warn' : severity < 7 ? 'info' : 'debug'
+function levelOfSyslog(severity: number): LogLevel {
+  if (severity < 4) return 'error'
+  if (severity === 4) return 'warn'
+  return severity < 7 ? 'info' : 'debug'
+}
 
 /** Syslog and GELF count down from 7, pino up from 10, and Monolog up from 100. */
 function levelOfNumber(value: number): LogLevel {

@@ -111,8 +111,9 @@ export function otlpExporter(
     for (let piece = pieces[0]; piece !== undefined; piece = pieces[0]) {
       const lines = piece.slice(0, throttle.countFitting(piece))
       const result = await postInTurn({ ...batch, lines }).catch((error: unknown) => {
-        if (error instanceof RateLimitedError && ++progress.throttles >= throttlesMax)
-          throttle.shrink(lines)
+        if (!(error instanceof RateLimitedError)) throw error
+        progress.throttles += 1
+        if (progress.throttles >= throttlesMax) throttle.shrink(lines)
         throw error
       })
       progress.throttles = 0

@@ -224,7 +224,8 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
       failures = isVerified && isPruned ? 0 : failures + 1
       const retryMs = failures > 0 ? exponentialMs(retry, failures) : everyMs
       // Without a generation nothing is backed up, so that is tried again soon.
-      const limitMs = hasBase ? dueInMs() : current && !isDamaged ? everyMs : 30_000
+      const withoutBaseMs = current && !isDamaged ? everyMs : 30_000
+      const limitMs = hasBase ? dueInMs() : withoutBaseMs
       await maintenance.wait({ timeoutMs: Math.max(0, Math.min(retryMs, limitMs)), signal })
     }
   }

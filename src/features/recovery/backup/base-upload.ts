@@ -20,7 +20,8 @@ export async function uploadBase(
     pieces += 1
     const upload = archive.write(baseName(generation, pieces), {}, bytes)
     upload.catch(() => {}) // It is awaited later.
-    if (uploads.push(upload) === uploadsMax) await uploads.shift()
+    uploads.push(upload)
+    if (uploads.length === uploadsMax) await uploads.shift()
   }
   try {
     const base = await follower.copyBase(write, signal)

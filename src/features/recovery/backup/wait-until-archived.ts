@@ -77,7 +77,8 @@ async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Pro
         await requireOwner(backup, source)
         await refuseFormerPrimary(backup)
         // One mismatch may be a failover during the call.
-        if (++mismatches === 2) throw archiveInUseError(backup)
+        mismatches += 1
+        if (mismatches === 2) throw archiveInUseError(backup)
         rounds = 0
       }
     }

@@ -132,7 +132,8 @@ function membershipOf(
   learners: readonly string[],
 ): MemberSummary['membership'] {
   if (id === undefined) return 'none'
-  return voters.includes(id) ? 'voter' : learners.includes(id) ? 'learner' : 'none'
+  if (voters.includes(id)) return 'voter'
+  return learners.includes(id) ? 'learner' : 'none'
 }
 
 function byId(left: MemberSummary, right: MemberSummary): number {

@@ -225,7 +225,9 @@ function dispatchByAlpn(
 function closeAfterResets(session: Http2Session): void {
   let resets = 0
   function countReset(this: Http2Stream): void {
-    if (this.rstCode && ++resets === resetsMax) session.close()
+    if (!this.rstCode) return
+    resets += 1
+    if (resets === resetsMax) session.close()
   }
   session.on('stream', (stream: Http2Stream) => stream.on('close', countReset))
 }

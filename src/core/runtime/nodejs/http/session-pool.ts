@@ -68,7 +68,8 @@ export class SessionPool {
         // No response has arrived while this request waited. A dead connection would otherwise get every later request until
         // TCP times out.
         if (pooled.responses === responses) pooled.isRetired = true
-        if (--pooled.streams > 0) return
+        pooled.streams -= 1
+        if (pooled.streams > 0) return
         const end = (): void => pooled.session.destroy()
         pooled.idle = setTimeout(end, pooled.isRetired || this.#isClosed ? 0 : idleMs).unref()
       },

@@ -196,7 +196,8 @@ function receiveLines(
     rest = lines.pop() ?? ''
     if (!hasVersion && lines.length > 0) {
       // The lines of another version may mean something else, so fall back to polling.
-      if (lines.shift() !== versionLine) return socket.destroy()
+      const firstLine = lines.shift()
+      if (firstLine !== versionLine) return socket.destroy()
       hasVersion = true
     }
     if (rest.length > lineMax) return socket.destroy()

@@ -188,7 +188,10 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
     /** @param line a line that follows, whose quotes are unknown. */
     *end(line?: BadRecord): Generator<Batch> {
       yield* parseBatches(true)
-      if (line) yield [linesToSkip-- > 0 ? undefined : line]
+      if (!line) return
+      const isSkipped = linesToSkip > 0
+      linesToSkip -= 1
+      yield [isSkipped ? undefined : line]
     },
   }
 }

@@ -86,13 +86,16 @@ function createValueSplitter({ path, reject }: TextFile) {
         isEscaped = !isEscaped && byte === backslash
       } else if (byte === quote) isInString = true
       else if (byte === openArray || byte === openObject) {
-        if (++depth > jsonDepthMax)
+        depth += 1
+        if (depth > jsonDepthMax)
           throw fault(`the JSON is nested more than ${jsonDepthMax} levels deep`)
       } else if (depth === 0 && (byte === comma || byte === closeArray)) {
         texts.push(take(bytes.subarray(from, at)))
         isInArray = byte === comma
-      } else if (depth > 0 && (byte === closeArray || byte === closeObject) && --depth === 0)
-        texts.push(take(bytes.subarray(from, at + 1)))
+      } else if (depth > 0 && (byte === closeArray || byte === closeObject)) {
+        depth -= 1
+        if (depth === 0) texts.push(take(bytes.subarray(from, at + 1)))
+      }
     }
     if (valueLine === 0) return texts
     pieces.push(bytes.subarray(from))

@@ -75,7 +75,8 @@ export function createParsers(
     stringFromBytes(bytes?: Uint8Array) {
       const text = bytes && decodeUtf8(bytes)
       if (text === undefined) return bytes?.slice()
-      return strings++ < dictionaryMax && text.length < 100 ? intern(text) : text
+      strings += 1
+      return strings <= dictionaryMax && text.length < 100 ? intern(text) : text
     },
     jsonFromBytes: (bytes?: Uint8Array) =>
       bytes && parseJson(new TextDecoder().decode(bytes), { bigIntegers }),

@@ -73,7 +73,8 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
 
   function report(id: string, error: unknown): void {
     node.observer.count('searchRows', { index, result: 'rejected' })
-    if (++eventCount > eventsMax) return
+    eventCount += 1
+    if (eventCount > eventsMax) return
     node.observer.event('searchRowRejected', { index, id: id.slice(0, 200), ...errorFields(error) })
   }
 

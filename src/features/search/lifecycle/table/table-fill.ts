@@ -80,7 +80,8 @@ export function createTableFill(context: TableContext, retries: Retries): FillSt
     )
     // The switch should not come just before rows that an outage has delayed.
     if (!next && own.phase === 'filling') await retries.run(await catalog.read(0), own)
-    const step = next ? 'sweep' : (await isRefused(own, cursor)) ? 'refused' : 'done'
+    if (next) return { ...progress, step: 'sweep', cursor: { ...cursor, scan: next } }
+    const step = (await isRefused(own, cursor)) ? 'refused' : 'done'
     return { ...progress, step, cursor: { ...cursor, scan: next } }
   }
 

@@ -108,7 +108,9 @@ export function createDecisionLists(
     for await (const pointer of pointers) {
       if (pointer.atMs < fromMs) break
       if (comparePointers(cursor, pointer) >= 0) continue
-      if (found.length >= limit || reads >= budget.reads || ++seen > budget.pointers) {
+      seen += 1
+      const isOverBudget = reads >= budget.reads || seen > budget.pointers
+      if (found.length >= limit || isOverBudget) {
         await check()
         return { found, next: `${cursor.atMs}:${cursor.key}` }
       }

@@ -153,8 +153,10 @@ function nextTimes(desired: Timing, stored: StoredSchedule | undefined, nowMs: n
   const timing = stored && isSameTiming(stored.timing, desired) ? stored.timing : desired
   const { next } = timesOf(timing, nowMs)
   const times: number[] = []
-  for (let atMs = next(nowMs); atMs !== undefined; atMs = next(atMs))
-    if (times.push(atMs) === timesCount) break
+  for (let atMs = next(nowMs); atMs !== undefined; atMs = next(atMs)) {
+    times.push(atMs)
+    if (times.length === timesCount) break
+  }
   return times
 }
 

@@ -129,8 +129,12 @@ function frameQueue(timers: Timers, link: Channel, silentMs: number): FrameQueue
 
   link.listen({
     frame(kind, body) {
-      if (waiter !== undefined) waiter.resolve({ kind, body })
-      else if (inbox.push({ kind, body }) > 2 * windowPieces + 4) {
+      if (waiter !== undefined) {
+        waiter.resolve({ kind, body })
+        return
+      }
+      inbox.push({ kind, body })
+      if (inbox.length > 2 * windowPieces + 4) {
         throw new PeerError('malformed', 'more than was asked for')
       }
     },

@@ -74,7 +74,9 @@ export function sqliteThreadClient(
   let closing: Promise<void> | undefined
 
   function send(request: Request): void {
-    if (outbox.push(request) > 1) return
+    outbox.push(request)
+    // The first request of a turn schedules one message for all.
+    if (outbox.length > 1) return
     queueMicrotask(() => {
       const requests = outbox
       outbox = []

@@ -40,7 +40,9 @@ export function sqliteThreadServer(
   const wal = walCheckpointer(path, () => requireOpen(queue, path).database)
 
   function reply(message: Reply): void {
-    if (outbox.push(message) > 1) return
+    outbox.push(message)
+    // The first reply of a turn schedules one message for all.
+    if (outbox.length > 1) return
     queueMicrotask(() => {
       const replies = outbox
       outbox = []
