@@ -35,7 +35,6 @@ import { createNodeEvents } from './events.ts'
 import { checkNames, checkOptions, type HoldfastOptions, stopNames } from './options.ts'
 import { createPartRegistry, type PartRegistry, type SingletonContext } from './parts.ts'
 import { createPortOpener, type PortOpener, type PortOpenerOptions } from './port-opener.ts'
-import { registerProfileCommands } from './profile-commands.ts'
 import { shutDown } from './shutdown.ts'
 import {
   forgetNode,
@@ -323,4 +322,17 @@ function createStartReminder(
       timer?.cancel()
     },
   }
+}
+
+/** The commands `profile/cpu` and `profile/heap`. Every node on the real runtime registers them, and they require `act` access. */
+function registerProfileCommands(node: HoldfastNode): void {
+  const disposers = (['cpu', 'heap'] as const).map((kind) =>
+    node.observer.command(`profile/${kind}`, { access: 'act' }, async (input, { signal }) => {
+      const { record } = await import('../core/observability/profiling/v8/recorder.ts')
+      return record(node, kind, input, signal)
+    }),
+  )
+  node.signal.addEventListener('abort', () => {
+    for (const dispose of disposers) dispose()
+  })
 }

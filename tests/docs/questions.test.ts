@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { findExamples } from '../../src/tools/cli/example/catalogue.ts'
+import { findExamples } from '../../src/tools/cli/example/example.ts'
 import { labPages } from '../../src/tools/cli/lab/command-line.ts'
 import { experiments } from '../../src/tools/lab/experiments/catalogue.ts'
 import { questionsOf } from './questions.ts'

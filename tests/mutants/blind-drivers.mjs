@@ -113,7 +113,7 @@ export const blindDrivers = [
   mutant(
     'redis-deregistered-stays-owned',
     'redisRegistry',
-    'redis/registry-script.ts',
+    'redis/registry.ts',
     "  call('ZREM', owned, id .. ' ' .. key)\n",
     '',
     'the end of a session removes a key that it gave up and another one has now',
@@ -121,7 +121,7 @@ export const blindDrivers = [
   mutant(
     'redis-prefix-ascii-only',
     'redisRegistry',
-    'redis/registry-script.ts',
+    'redis/registry.ts',
     "key .. '\\\\255'",
     "key .. '~'",
     'a list omits keys that go on beyond ASCII',
@@ -193,7 +193,7 @@ export const blindDrivers = [
   mutant(
     'postgres-prefix-is-pattern',
     'postgresRegistry',
-    'postgres/registry-statements.ts',
+    'postgres/registry.ts',
     'starts_with(e.key, asked.prefix)',
     "e.key like asked.prefix || '%'",
     'a prefix is read as a pattern',
@@ -201,7 +201,7 @@ export const blindDrivers = [
   mutant(
     'postgres-ended-keeps-key',
     'postgresRegistry',
-    'postgres/registry-statements.ts',
+    'postgres/registry.ts',
     'and s.incarnation = e.incarnation and s.ends <= clock_timestamp())',
     'and false)',
     'an ended session keeps its keys from others',

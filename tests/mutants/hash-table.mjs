@@ -44,7 +44,7 @@ export const hashTable = [
   ],
   [
     'sides-never-merge',
-    'maintenance.ts',
+    'kademlia.ts',
     'ping(state, seed.address)',
     '',
     'a partition outlasts its healing',

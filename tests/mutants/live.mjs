@@ -67,7 +67,7 @@ const redis = [
   mutant(
     'redis-old-session-owns-on',
     'redisRegistry',
-    'src/drivers/redis/registry-script.ts',
+    'src/drivers/redis/registry.ts',
     "    if before then call('ZREM', owned, before .. ' ' .. key) end\n",
     '',
     'the end of a dead session removes the entry of the next owner',
@@ -166,7 +166,7 @@ const postgres = [
   mutant(
     'postgres-old-session-deregisters',
     'postgresRegistry',
-    'src/drivers/postgres/registry-statements.ts',
+    'src/drivers/postgres/registry.ts',
     'where registry = $1 and incarnation = $2::bigint and key = $3',
     'where registry = $1 and $2::bigint > 0 and key = $3',
     'an old incarnation removes the entry of the new one',
@@ -174,7 +174,7 @@ const postgres = [
   mutant(
     'postgres-ended-session-revives',
     'postgresRegistry',
-    'src/drivers/postgres/registry-statements.ts',
+    'src/drivers/postgres/registry.ts',
     'where registry = $1 and incarnation = $2::bigint and ends > clock_timestamp()\n  returning 1',
     'where registry = $1 and incarnation = $2::bigint\n  returning 1',
     'a sign of life that comes late brings the dead back',

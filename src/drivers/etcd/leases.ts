@@ -8,16 +8,18 @@ import {
   OutcomeUnknownError,
   outcomeOf,
 } from '../../core/errors/errors.ts'
+import { requireLength } from '../../core/options/arguments.ts'
 import type {
   Lease,
   LeaseAnswer,
   LeaseCapabilities,
+  LeaseInspection,
   LeaseRequest,
   LeaseStore,
   Released,
 } from '../../core/ports/lease-store.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
-import { countHolders, getWaitCondition } from '../shared/coordination/lease-order.ts'
+import { countHolders, getWaitCondition, shareOf } from '../shared/coordination/lease-order.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -25,13 +27,19 @@ import {
   requireRequest,
   requireTtl,
 } from '../shared/lease-arguments.ts'
+import { requireNoNul } from '../shared/names.ts'
 import type { EtcdClient } from './client.ts'
-import { leaseInspection, readEntries } from './lease-inspection.ts'
-import { leaseKeys } from './lease-keys.ts'
 import { type LeaseLayout, ownLayout } from './lease-layouts.ts'
 import { leaseWaits } from './lease-waits.ts'
 import { numberBase } from './names.ts'
-import type { Condition, Operation, TransactionAnswer } from './protocol/transaction.ts'
+import {
+  type Condition,
+  type KeyRange,
+  type KeyValue,
+  keysBelow,
+  type Operation,
+  type TransactionAnswer,
+} from './protocol/transaction.ts'
 import { type EtcdSession, etcdSessions } from './sessions.ts'
 
 const capabilities: LeaseCapabilities = {
@@ -264,3 +272,104 @@ export function etcdLeases(
 
 const isLeaseLost = (error: unknown): boolean =>
   isHoldfastError(error) && error.code === 'lease-lost'
+
+interface LeaseKeys {
+  queueRange(name: string): KeyRange
+  keyOf(name: string, attemptId: string): string
+  /** @param base The offset that was added to the revision to form the token. */
+  isHeld(lease: Lease, base: bigint): Condition
+  /** Reads the holders and waiters in order of creation. */
+  readQueue(name: string): Operation
+  /**
+   * Creates the attempt's key unless it exists. An exclusive request that does not wait must leave nothing behind, so its key
+   * is created only if `alone` holds.
+   */
+  enqueue(request: LeaseRequest, session: { readonly lease: bigint }, alone: Condition): Operation
+}
+
+/** The keys of leases in etcd. Each attempt has one key under the name of the lease. */
+function leaseKeys({ queueRange, keyOf }: LeaseLayout): LeaseKeys {
+  return {
+    queueRange,
+    keyOf,
+    isHeld({ name, attemptId, token = 0n }, base) {
+      return { keys: { key: keyOf(name, attemptId) }, of: 'create', is: 'equal', to: token - base }
+    },
+    readQueue: (name) => ({ get: queueRange(name), by: 'create' }),
+    enqueue(request, { lease }, alone) {
+      const { name, attemptId, holder = '', line } = request
+      const key = keyOf(name, attemptId)
+      const isNew: Condition = { keys: { key }, of: 'create', is: 'equal', to: 0n }
+      const isAlone = line === undefined && shareOf(request) === 1
+      const put = { put: key, value: `${shareOf(request)} ${holder}`, lease }
+      return { compare: [isAlone ? alone : isNew], success: [put] }
+    },
+  }
+}
+
+// Lists held leases and evicts their holders, for operators.
+
+/** The number of keys in a page, including those of waiters. */
+const pageSize = 500
+/** etcd takes 128 operations at once (`--max-txn-ops`). */
+const operationsMax = 100
+
+const allKeys: KeyRange = { key: '\0', end: Uint8Array.of(0) }
+
+/** Reads the keys of a name, oldest first. */
+async function readEntries(
+  client: EtcdClient,
+  layout: LeaseLayout,
+  name: string,
+): Promise<Record<'holders' | 'waiters', readonly KeyValue[]>> {
+  const { answers } = await client.transact({
+    compare: [],
+    success: [{ get: layout.queueRange(name), by: 'create' }],
+  })
+  const entries = answers[0]?.found ?? []
+  const count = countHolders(entries.map(layout.shareOf))
+  const hasName = (entry: KeyValue): boolean => layout.nameOf(entry) === name
+  return {
+    holders: entries.slice(0, count).filter(hasName),
+    waiters: entries.slice(count).filter(hasName),
+  }
+}
+
+function leaseInspection(client: EtcdClient, layout: LeaseLayout): LeaseInspection {
+  return {
+    async list(namePrefix, { after } = {}) {
+      requireLength('prefix', namePrefix, 512)
+      requireNoNul('prefix', namePrefix)
+      const start = layout.prefix + namePrefix
+      const all = start === '' ? allKeys : keysBelow(start)
+      const keys = after === undefined ? all : { ...all, key: `${layout.prefix}${after}\x01` }
+      const { answers } = await client.get(keys, { limit: pageSize })
+      const entries = answers[0]?.found ?? []
+      const names = entries
+        .flatMap((entry) => layout.nameOf(entry) ?? [])
+        .filter((name) => name.startsWith(namePrefix))
+      const last = entries[pageSize - 1]
+      return { names: [...new Set(names)], ...(last && { next: layout.cursorOf(last) }) }
+    },
+
+    async waiters(name) {
+      requireLeaseName(name)
+      const { waiters } = await readEntries(client, layout, name)
+      return waiters.map((entry) => ({ holder: layout.holderOf(entry) }))
+    },
+
+    async evict(name) {
+      requireLeaseName(name)
+      const { holders } = await readEntries(client, layout, name)
+      let deleted = 0
+      for (let from = 0; from < holders.length; from += operationsMax) {
+        const success = holders
+          .slice(from, from + operationsMax)
+          .map(({ key }) => ({ delete: { key } }))
+        const result = await client.transact({ compare: [], success })
+        deleted += result.answers.reduce((sum, operation) => sum + operation.deleted, 0)
+      }
+      return deleted > 0
+    },
+  }
+}

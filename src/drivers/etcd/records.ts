@@ -10,6 +10,7 @@ import type {
   StoredRecord,
 } from '../../core/ports/record-store.ts'
 import { backoffMs } from '../../core/runtime/backoff.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
 import { applyAddition, serializeByKey } from '../shared/coordination/record-sums.ts'
 import { requireName } from '../shared/names.ts'
@@ -32,7 +33,6 @@ import {
   type Transaction,
   type TransactionAnswer,
 } from './protocol/transaction.ts'
-import { encodeRecord, type LiveRecord, recordExpiry } from './record-expiry.ts'
 
 const capabilities: RecordCapabilities = {
   valueMaxBytes: 1_000_000,
@@ -258,4 +258,56 @@ const firstTwoEntries = ({ answers }: TransactionAnswer): (KeyValue | undefined)
 function stopper(): { readonly signal: AbortSignal; abort(): void } {
   const controller = new AbortController()
   return { signal: controller.signal, abort: () => controller.abort() }
+}
+
+// Record expiry in etcd. The value contains the expiry time, and an etcd lease deletes the key some time later. Records with
+// similar lifetimes share a lease, which keeps leases few.
+
+interface LiveRecord {
+  readonly value: string
+  /** In ms since 1970; 0: never. */
+  readonly endsMs: number
+  readonly stored: KeyValue
+}
+
+interface RecordExpiry {
+  /** A lease that lasts at least this long. */
+  leaseFor(inMs: number): Promise<bigint>
+  /** Clears the cached leases, after etcd has reported one as expired. */
+  clearLeases(): void
+  /** @returns `undefined` if the record is missing or has expired. */
+  decodeLive(stored: KeyValue | undefined): LiveRecord | undefined
+}
+
+const ttlMinSeconds = 64
+
+const encodeRecord = (endsMs: number, value: string): string => `${endsMs} ${value}`
+
+function recordExpiry(client: EtcdClient, clock: Clock): RecordExpiry {
+  const leases = new Map<number, Promise<{ readonly lease: bigint; readonly endMs: number }>>()
+
+  function grantLease(ttlS: number): Promise<{ readonly lease: bigint; readonly endMs: number }> {
+    const endMs = clock.monotonicMs() + ttlS * 1_000
+    const grant = client.grant(ttlS * 1_000).then(({ lease }) => ({ lease, endMs }))
+    leases.set(ttlS, grant)
+    grant.catch(() => leases.get(ttlS) === grant && leases.delete(ttlS))
+    return grant
+  }
+
+  return {
+    async leaseFor(inMs) {
+      const ttlS = Math.max(ttlMinSeconds, 2 ** Math.ceil(Math.log2((inMs / 1_000) * 1.25)))
+      const cached = await (leases.get(ttlS) ?? grantLease(ttlS))
+      if (cached.endMs - clock.monotonicMs() >= inMs) return cached.lease
+      return (await grantLease(ttlS)).lease
+    },
+    clearLeases: () => leases.clear(),
+    decodeLive(stored) {
+      if (stored === undefined) return undefined
+      const blank = stored.value.indexOf(' ')
+      const endsMs = Number(stored.value.slice(0, blank))
+      if (endsMs !== 0 && endsMs <= clock.wallMs()) return undefined
+      return { value: stored.value.slice(blank + 1), endsMs, stored }
+    },
+  }
 }

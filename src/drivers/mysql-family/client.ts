@@ -5,13 +5,19 @@
  * round trip, and the pool's connections keep the user's settings.
  */
 
-import { ConfigurationError } from '../../core/errors/errors.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import {
+  ConfigurationError,
+  InvalidArgumentError,
+  isHoldfastError,
+} from '../../core/errors/errors.ts'
 import { isMysqlReadOnly } from '../../core/errors/mysql-outcome.ts'
 import { reportFindings } from '../../core/ports/data/server-findings.ts'
 import type { DriverContext } from '../../core/ports/driver.ts'
 import { type OpenOnce, openOnce } from '../../core/runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { noteMissingSnapshotCheck } from '../../core/runtime/text/snapshot-check.ts'
+import { batchBytesMin, createByteLimits } from '../shared/connection/byte-limits.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { requireFits } from './packets.ts'
 import { createPolls, type Polls } from './polls.ts'
@@ -22,7 +28,7 @@ import {
   createCheckedConnections,
   type StatementOptions,
 } from './server/checked-connections.ts'
-import { errnoOf, type Product } from './server/errors.ts'
+import { errnoOf, isTooLarge, type Product } from './server/errors.ts'
 import { type Mysql2Pool, queryRows, rowOptions } from './server/mysql2.ts'
 import {
   findRefusalReason,
@@ -31,7 +37,6 @@ import {
   serverFindings,
   serverKindOf,
 } from './server/preflight.ts'
-import { createSizedBatch, type SizedBatch } from './server/sized-batches.ts'
 import { type ServerKind, withMysqlCollation } from './sql.ts'
 
 export { toMysqlError } from './server/errors.ts'
@@ -209,4 +214,46 @@ export function createMysqlConnection(
       }),
     close: connections.close,
   }
+}
+
+/**
+ * @param names the job names, queue or task whose limit applies.
+ * @param run changes about `bytes` of rows that the server chooses, and all of its writes.
+ * @param writes how many rows the caller has chosen. It must split them after an `InvalidArgumentError`.
+ */
+type SizedBatch = <Result>(
+  names: readonly string[],
+  run: (bytes: number) => Promise<Result>,
+  writes?: number,
+) => Promise<Result>
+
+/** `KILL QUERY`, and MariaDB's `max_statement_time`. */
+const timeErrors: readonly unknown[] = [1317, 1969]
+
+/** Retries a batch with fewer bytes if the server refuses its transaction as too large. */
+function createSizedBatch(report: (error: unknown) => void): SizedBatch {
+  const limits = createByteLimits(
+    (error) =>
+      isTooLarge(error) ||
+      timeErrors.includes(errnoOf(error)) ||
+      (isHoldfastError(error) && error.outcome === 'unknown'),
+  )
+  const send: SizedBatch = async (names, run, writes = 0) => {
+    const bytes = limits.current(names)
+    try {
+      return await limits.use(names, run)
+    } catch (error) {
+      const canShrink = names.length > 0 && (writes > 0 || bytes > batchBytesMin)
+      if (!isTooLarge(error) || (!canShrink && writes <= 1)) throw error
+      report(error)
+      try {
+        if (canShrink) return await (writes > 0 ? run(0) : send(names, run))
+      } catch (next) {
+        // Group Replication also gives 3100 when a member loses its group, so the first outcome may be unknown.
+        if (!isTooLarge(next) || writes <= 1) throw error
+      }
+      throw new InvalidArgumentError(errorMessage(error), { cause: (error as Error).cause })
+    }
+  }
+  return send
 }

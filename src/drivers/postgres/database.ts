@@ -12,10 +12,11 @@ import type { Database, DatabaseSession } from '../../core/ports/transaction.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
 import { numberPlaceholders } from '../../core/runtime/text/sql-text.ts'
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
-import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
-import { beginInterruptible } from './branches/interrupt.ts'
-import type { PostgresClient, PostgresConnection } from './client.ts'
+import { type Interrupt, pooledDatabase } from '../shared/transactions/pooled-database.ts'
+import type { PgPool, PostgresClient, PostgresConnection } from './client.ts'
+import { createSessionSource } from './connection/sessions.ts'
 import { toPostgresError } from './server/errors.ts'
+import { unwrapPool } from './server/url-pool.ts'
 
 export const databaseChannel = 'holdfast_database'
 
@@ -131,5 +132,40 @@ export async function postgresSession(
       if (isClean) tx.off('error', ignore)
       client.release(!isClean)
     },
+  }
+}
+
+interface Connection {
+  query(text: string, values?: unknown[]): Promise<unknown>
+}
+
+/**
+ * A query in the transaction itself would take its snapshot before the work can lock a table. So an empty transaction goes
+ * first: in one message, both get the same backend and the same start time.
+ */
+const identifySql = `BEGIN READ ONLY ISOLATION LEVEL READ COMMITTED;
+  SELECT pg_backend_pid()::text AS pid, extract(epoch FROM now())::text AS start; COMMIT`
+
+/** The start time keeps it from hitting a later transaction, or a backend of another server. */
+const terminateSql = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+  WHERE pid = $1::int AND extract(epoch FROM xact_start)::text = $2`
+
+/** Ends a transaction on Postgres from another connection. It needs no privilege, and works behind a pooler. */
+async function beginInterruptible(
+  client: PostgresClient,
+  connection: Connection,
+  begin: string,
+): Promise<Interrupt> {
+  const results = await connection.query(`${identifySql}; ${begin}`)
+  const backend = Array.isArray(results) ? results[1]?.rows?.[0] : undefined
+  return async () => {
+    if (backend === undefined) return
+    // This needs a new connection, because all of the pool's may be waiting for this transaction's locks.
+    const session = await createSessionSource(await unwrapPool(client as PgPool)).connect({
+      onLost() {},
+    })
+    await session
+      .send({ text: terminateSql, values: [backend.pid, backend.start] })
+      .finally(session.close)
   }
 }

@@ -5,12 +5,15 @@
  */
 
 import type { QueueStats } from '../../core/ports/queue-store.ts'
+import { notifier } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { ClosableQueueStore } from '../shared/pull-consumer/pull-consumers.ts'
 import type { ListedRow } from '../shared/queue-admin/rows.ts'
-import { alignedWaits } from '../shared/sql-queue/aligned-waits.ts'
+import { type AlignedWait, alignedWaits } from '../shared/sql-queue/aligned-waits.ts'
 import type {
   DeadLetterRow,
   QueueRow,
+  SqlConsumerEngine,
   SqlQueue,
   SqlQueueEngine,
 } from '../shared/sql-queue/engine.ts'
@@ -27,10 +30,10 @@ import {
   pauseStatement,
   resumeStatement,
 } from './queue/admin-statements.ts'
-import { postgresConsumer } from './queue/consumer.ts'
-import { createExchangeSender } from './queue/exchanges.ts'
+import { createExchangeSender, type SendExchange } from './queue/exchanges.ts'
 import { createPublisher } from './queue/publisher.ts'
 import {
+  addConsumerStatement,
   cancelledStatement,
   cancelStatement,
   deadLettersStatement,
@@ -40,8 +43,52 @@ import {
   statsStatement,
   unlockedRowsStatement,
 } from './queue/statements.ts'
-import { createWakeUps } from './queue/wake-ups.ts'
+import { createWakeUps, type WakeUps } from './queue/wake-ups.ts'
 import { isStaleId, withIdCheck } from './server/row-ids.ts'
+
+interface PostgresConsumerOptions {
+  readonly connection: PostgresConnection
+  readonly runtime: Runtime
+  readonly ttlMs: number
+  readonly wakeUps: WakeUps
+  readonly send: SendExchange
+  readonly wait: AlignedWait
+}
+
+const checkedBegin = withIdCheck('holdfast_queue', addConsumerStatement)
+// The channel is compared too, because after the tables were emptied or restored, this id may belong to another consumer.
+const leaveStatement = `select holdfast_queue_leave(c.id)::text from holdfast_queue_consumer c
+  where c.id = $1::bigint and c.channel = $2::text`
+
+/** The statements of one queue consumer in Postgres. While idle, it waits for a notification. */
+function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerEngine {
+  const { connection, runtime, ttlMs, wakeUps, send, wait } = options
+  const woken = notifier(runtime.timers)
+  let channel = ''
+  return {
+    async begin({ id, name }) {
+      channel = await wakeUps.listen('', () => {})
+      const [row] = await connection.query<{ id: string }>(checkedBegin, [id, channel, ttlMs, name])
+      const consumer = row?.id ?? ''
+      await wakeUps.listen(consumer, () => woken.notify())
+      return consumer
+    },
+    async exchange(queue, request) {
+      const rows = await send({ queue, channel, ttlMs, ...request })
+      const state = rows.find((row) => row.row_id === null)
+      if (state === undefined) return undefined
+      return {
+        rows: rows.filter((row) => row.row_id !== null),
+        // If more messages are ready but none was returned, the queue is paused.
+        hasMore: state.has_more === true && (request.take === 0 || rows.length > 1),
+        pollInMs: state.look_in_ms ?? undefined,
+      }
+    },
+    waitForWork: (maxMs, signal) => wait(woken, maxMs, signal),
+    leave: (consumer) => connection.urgent.query(leaveStatement, [consumer, channel]),
+    forget: wakeUps.forget,
+  }
+}
 
 export interface PostgresQueuesOptions extends SqlQueuesOptions {
   /** Called when the row of a queue is gone. */

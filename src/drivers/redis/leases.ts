@@ -7,6 +7,7 @@ import type {
   Lease,
   LeaseAnswer,
   LeaseCapabilities,
+  LeaseInspection,
   LeaseRequest,
   LeaseStore,
   Released,
@@ -25,19 +26,23 @@ import { heldMsOf, toLeaseResult, toRenewedLease } from '../shared/lease-replies
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
 import type { RedisConnection } from './client.ts'
-import { redisLeaseInspection } from './lease-inspection.ts'
 import {
   acquireLockScript,
+  evictLockScript,
   fastLockBatchScript,
   fastLockScript,
   handOverLockScript,
   releaseLockScript,
   renewLockScript,
   turnMs,
+  waitersScript,
   withdrawLockScript,
 } from './lease-scripts.ts'
+import { escapeGlob } from './namespace/prefix-move.ts'
 import {
   acquireSharedScript,
+  evictSharedScript,
+  heldScript,
   ifShared,
   readScript,
   releaseSharedScript,
@@ -247,3 +252,48 @@ export function redisLeases(
 }
 
 const padToken = ({ token = 0n }: Lease): string => String(token).padStart(16, '0')
+
+/** How many keys the server scans for one page. That blocks its single thread for a few milliseconds. */
+const scanCount = 1_000
+
+/** `LeaseInspection` on Redis: lists the held names by scanning keys, evicts their holders, and reads wait queues. */
+function redisLeaseInspection(
+  connection: RedisConnection,
+  keyPrefix: string,
+  leaseKeys: (name: string) => readonly string[],
+): LeaseInspection {
+  return {
+    async list(prefix, { after = '0/0' } = {}) {
+      const [index, cursor = '0'] = after.split('/') // The primary's index, and its SCAN cursor.
+      const [primary, ...remainingPrimaries] = (await connection.primaries()).slice(Number(index))
+      if (!primary) return { names: [] }
+      const pattern = `${escapeGlob(connection.keyPrefix + keyPrefix + prefix)}*}`
+      const scan = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', scanCount]
+      const [next, prefixedKeys] = (await primary.command(...scan)) as [string, string[]]
+      const keys = prefixedKeys.map((key) => key.slice(connection.keyPrefix.length))
+      const groups = connection.isCluster ? keys.map((key) => [key]) : [keys]
+      const requests = groups.map((group) => connection.script(heldScript, group, []))
+      const held = (await Promise.all(requests)).flat()
+      const names = keys
+        .filter((_, at) => held[at] === 1)
+        .map((key) => key.slice(keyPrefix.length, -1))
+      if (next !== '0') return { names, next: `${index}/${next}` }
+      return remainingPrimaries.length === 0 ? { names } : { names, next: `${Number(index) + 1}/0` }
+    },
+    async evict(name) {
+      requireLeaseName(name)
+      const keys = leaseKeys(name)
+      const evicted = await connection
+        .script(evictLockScript, keys, [])
+        .catch(ifShared(() => connection.script(evictSharedScript, keys, [])))
+      return evicted === 1
+    },
+    async waiters(name) {
+      requireLeaseName(name)
+      const waiters = await connection.script(waitersScript, leaseKeys(name), [])
+      return (waiters as ([number, string] | [])[]).map((waiter) =>
+        waiter.length === 0 ? {} : { holder: waiter[1], waitedMs: waiter[0] },
+      )
+    },
+  }
+}

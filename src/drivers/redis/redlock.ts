@@ -39,11 +39,56 @@ import {
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
 import { createRedisConnection, type RedisClient, type RedisConnection } from './client.ts'
-import { extendScript, readScript, releaseScript, voteScript } from './redlock-scripts.ts'
 import { isVoteDecided, quorumOf, type Tally, vote } from './redlock-votes.ts'
 import { createClientSource } from './server/client-source.ts'
 import { requireRecentClient } from './server/client-versions.ts'
-import { checkIndependence, reportWarmingUp, requireRestartDelay } from './server/redlock-checks.ts'
+
+// The Redlock scripts, each of which runs on one master. A lock is a string: the attempt id, a space and the holder's label.
+// Every reply starts with 1 or 0 for whether the attempt holds the lock, followed by the time to live in milliseconds.
+
+const readLock = `
+  local value = redis.call('GET', KEYS[1])
+  local left = math.max(redis.call('PTTL', KEYS[1]), 0)
+  local mine = value and string.match(value, '^[^ ]+') == ARGV[1]`
+
+/**
+ * ARGV: attempt, time to live, holder, restart delay, and an attempt to release first (or an empty string). The reply says
+ * `held` if that attempt had the lock. A master that has just started may have lost a lock, so it does not vote until all such
+ * locks have expired.
+ */
+const voteScript: string = `${readLock}
+  local held = ''
+  if value and string.match(value, '^[^ ]+') == ARGV[5] then
+    redis.call('DEL', KEYS[1])
+    value = false
+    held = 'held'
+  end
+  if mine then return {1, left, held} end
+  if value then return {0, left, held} end
+  local delay = tonumber(ARGV[4])
+  if delay > 0 then
+    local up = tonumber(string.match(redis.call('INFO', 'server'), 'uptime_in_seconds:(%d+)')) * 1000
+    if up <= delay then return {0, delay - up + 1000, held == '' and 'warming' or held} end
+  end
+  redis.call('SET', KEYS[1], ARGV[1] .. ' ' .. ARGV[3], 'PX', ARGV[2])
+  return {1, tonumber(ARGV[2]), held}`
+
+/** ARGV: attempt, time to live. It never shortens the lease. */
+const extendScript: string = `${readLock}
+  if not mine then return {0, left} end
+  if tonumber(ARGV[2]) > left then redis.call('PEXPIRE', KEYS[1], ARGV[2]) end
+  return {1, math.max(left, tonumber(ARGV[2]))}`
+
+/** ARGV: attempt. */
+const releaseScript: string = `${readLock}
+  if not mine then return {0, 0} end
+  redis.call('DEL', KEYS[1])
+  return {1, left}`
+
+const readScript = `
+  local value = redis.call('GET', KEYS[1])
+  if not value then return {0, 0} end
+  return {1, math.max(redis.call('PTTL', KEYS[1]), 0), value}`
 
 const capabilities: LeaseCapabilities = {
   fencing: 'none',
@@ -290,3 +335,40 @@ const unknownOutcomeError = (tally: Tally): OutcomeUnknownError =>
   new OutcomeUnknownError(describeTally(tally))
 const unavailableError = (tally: Tally): UnavailableError =>
   new UnavailableError(describeTally(tally))
+
+// Checks for Redlock configurations that weaken its guarantees.
+
+const runIdScript = `return string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')`
+
+/** Reports clients that connect to the same server. It runs in the background, because a minority may be down. */
+function checkIndependence(
+  { observer }: MisuseContext,
+  masters: readonly Pick<RedisConnection, 'script'>[],
+): void {
+  const numberByRunId = new Map<unknown, number>()
+  for (const [index, master] of masters.entries()) {
+    master.script(runIdScript, ['holdfast:redlock'], []).then(
+      (runId) => {
+        const other = numberByRunId.get(runId)
+        if (other !== undefined)
+          observer.event('redlockServerShared', { first: other, second: index + 1 })
+        else if (typeof runId === 'string') numberByRunId.set(runId, index + 1)
+      },
+      () => {}, // A master may forbid INFO, and one that is down is reported at its first vote.
+    )
+  }
+}
+
+/** @throws {InvalidArgumentError} */
+function requireRestartDelay(restartDelayMs: number, ttlMs: number): void {
+  if (restartDelayMs === 0 || restartDelayMs >= ttlMs) return
+  throw new InvalidArgumentError(
+    `restartDelayMs of redlock() is ${restartDelayMs}, below the ttlMs of ${ttlMs} of a lock, so a restarted master can vote for a second holder; raise it to the longest ttlMs`,
+    { details: { restartDelayMs, ttlMs } },
+  )
+}
+
+function reportWarmingUp({ observer }: MisuseContext, restartDelayMs: number): void {
+  const message = `too many masters of redlock() started within restartDelayMs (${restartDelayMs}) and have no vote yet, so no lock can be acquired until then`
+  observer.event('redlockWarmingUp', { restartDelayMs, message })
+}

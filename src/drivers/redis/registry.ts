@@ -7,7 +7,82 @@ import { scopeOf } from '../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../shared/registry-store.ts'
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from './client.ts'
-import { registryKeys, registryScript } from './registry-script.ts'
+import { allowOom } from './server/out-of-memory.ts'
+
+// The Lua script for the registry in Redis. All keys of a namespace share one slot, and every key is declared.
+//
+// - `sessions` (sorted set): incarnation → expiry time, in ms since 1970.
+// - `entries` (hash): key → the incarnation, a space and the value.
+// - `names` (sorted set): all keys with score 0, for prefix queries.
+// - `owned` (sorted set): "incarnation key" with score 0, which lists the keys of each session.
+// - `last`: the last incarnation.
+//
+// Every call removes up to 100 expired sessions, and notifies watchers if entries have changed.
+
+const registryKeys: readonly string[] = ['sessions', 'entries', 'names', 'owned', 'last']
+
+/** ARGV: operation, incarnation, key or prefix, value or time to live, channel. */
+const registryScript: string = allowOom(`
+local sessions, entries, names, owned, last = unpack(KEYS)
+local what, id, key, value, channel = unpack(ARGV)
+local call = redis.call
+local time = call('TIME')
+local ms = time[1] * 1000 + math.floor(time[2] / 1000)
+local changed = false
+
+local function remove(one) call('HDEL', entries, one) call('ZREM', names, one) end
+local function finish(session)
+  local from, to = '[' .. session .. ' ', '(' .. session .. '!'
+  for _, one in ipairs(call('ZRANGEBYLEX', owned, from, to)) do
+    remove(string.sub(one, #session + 2))
+    changed = true
+  end
+  call('ZREMRANGEBYLEX', owned, from, to)
+  return call('ZREM', sessions, session)
+end
+for _, dead in ipairs(call('ZRANGEBYSCORE', sessions, '-inf', ms, 'LIMIT', 0, 100)) do finish(dead) end
+
+local function alive(session)
+  local ends = call('ZSCORE', sessions, session)
+  return ends and tonumber(ends) > ms
+end
+local function owner(one) return string.match(call('HGET', entries, one) or '', '^%d+') end
+
+local answer = 0
+if what == 'open' then
+  answer = string.format('%.0f', math.max(ms * 1024, (tonumber(call('GET', last)) or 0) + 1))
+  call('SET', last, answer)
+  call('ZADD', sessions, ms + value, answer)
+elseif what == 'list' then
+  answer = {}
+  local from = key == '' and '-' or '[' .. key
+  local to = key == '' and '+' or '(' .. key .. '\\255'
+  for _, one in ipairs(call('ZRANGEBYLEX', names, from, to, 'LIMIT', 0, 10000)) do
+    answer[#answer + 1] = { one, call('HGET', entries, one) }
+  end
+elseif what == 'close' then answer = finish(id)
+elseif not alive(id) then answer = -1
+elseif what == 'keep' then
+  call('ZADD', sessions, 'GT', ms + value, id)
+  answer = 1
+elseif what == 'register' then
+  local before = owner(key)
+  if not before or before == id or not alive(before) then
+    if before then call('ZREM', owned, before .. ' ' .. key) end
+    call('HSET', entries, key, id .. ' ' .. value)
+    call('ZADD', names, 0, key)
+    call('ZADD', owned, 0, id .. ' ' .. key)
+    changed = true
+    answer = 1
+  end
+elseif owner(key) == id then -- deregister
+  remove(key)
+  call('ZREM', owned, id .. ' ' .. key)
+  changed = true
+  answer = 1
+end
+if changed then redis.pcall('PUBLISH', channel, '') end
+return answer`)
 
 const pollEveryMs = 2_000
 

@@ -13,11 +13,11 @@ import { checkOptionNames, optionNames } from '../../core/options/option-names.t
 import type { FileStorage, ObjectStorage } from '../../core/ports/data/object-store.ts'
 import type { Driver } from '../../core/ports/driver.ts'
 import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
-import { noClientError } from '../shared/connection/url.ts'
+import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
+import { addressesOf, noClientError, parseConnectionUrl } from '../shared/connection/url.ts'
 import { requireS3Client, type S3Client, s3Objects } from './client.ts'
 import { s3Leases } from './leases.ts'
 import { checkPreconditions } from './probe.ts'
-import { type BucketSource, urlSource } from './url-client.ts'
 
 export interface S3Options {
   /** An existing bucket. Locks are objects under `holdfast/leases/`, and backups under `holdfast/backups/`. */
@@ -104,4 +104,61 @@ function borrowClient(client: S3Client, options: Partial<S3Options> | undefined)
   requireS3Client('client of s3()', client)
   requireObject('options of s3()', options as object)
   return { bucket: undefined, open: async () => ({ client, close() {} }) }
+}
+
+interface BucketSource {
+  readonly bucket: string | undefined
+  open(): Promise<{ readonly client: S3Client; close(): void }>
+}
+
+interface Sdk {
+  readonly S3: new (options: object) => S3Client & { destroy(): void }
+}
+
+/** Lets the SDK retry on another connection before the request's deadline. */
+const timeouts = { connectionTimeout: 5_000, socketTimeout: 30_000 }
+
+/**
+ * The client behind `s3(url)`: `s3://bucket?region=eu-west-1` for AWS, and `https://key:secret@host/bucket` for another
+ * store that speaks S3. Without a key in the URL, the SDK looks for credentials in its usual places.
+ * @throws {InvalidArgumentError}
+ */
+function urlSource(address: string): BucketSource {
+  const isAws = /^\s*s3:/i.test(address)
+  const url = parseConnectionUrl(address, {
+    driver: 's3()',
+    schemes: ['s3', 'https', 'http'],
+    example: 's3://bucket?region=eu-west-1, or https://host/bucket',
+    path: isAws ? /^\/?$/ : /^(\/[\w.-]+)?\/?$/,
+    parameters: ['region'],
+  })
+  const { user: accessKeyId, password: secretAccessKey, scheme } = url
+  if ((accessKeyId === undefined) !== (secretAccessKey === undefined)) {
+    throw new InvalidArgumentError(
+      'the URL of s3() has an access key or a secret key; expected both or none',
+    )
+  }
+  const region = url.query.get('region') ?? (isAws ? undefined : 'us-east-1')
+  const endpoint = `${scheme}://${addressesOf(url, scheme === 'http' ? 80 : 443)[0]}`
+  return {
+    bucket: (isAws ? url.hosts[0]?.host : url.path.replaceAll('/', '')) || undefined,
+    async open() {
+      const { S3 } = await loadSdk()
+      const client = new S3({
+        ...(region && { region }),
+        ...(!isAws && { endpoint, forcePathStyle: true }),
+        ...(accessKeyId && { credentials: { accessKeyId, secretAccessKey } }),
+        requestHandler: { ...timeouts },
+      })
+      return { client, close: () => client.destroy() }
+    },
+  }
+}
+
+async function loadSdk(): Promise<Sdk> {
+  try {
+    return unwrapExports<Sdk>(await import('@aws-sdk/client-s3' as string), 'S3')
+  } catch (cause) {
+    throw missingPackageError('s3()', '@aws-sdk/client-s3', cause)
+  }
 }

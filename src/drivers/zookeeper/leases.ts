@@ -4,12 +4,15 @@
  */
 
 import { LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../core/errors/errors.ts'
+import { requireLength } from '../../core/options/arguments.ts'
 import type {
   Lease,
   LeaseAnswer,
   LeaseCapabilities,
+  LeaseInspection,
   LeaseRequest,
   LeaseStore,
+  PlaceInLine,
 } from '../../core/ports/lease-store.ts'
 import { countHolders, getWaitCondition } from '../shared/coordination/lease-order.ts'
 import {
@@ -19,12 +22,12 @@ import {
   requireRequest,
   requireTtl,
 } from '../shared/lease-arguments.ts'
-import { leaseAttempts } from './attempts.ts'
-import { leaseInspection, readEntries } from './lease-inspection.ts'
-import { startWaiting } from './lease-waits.ts'
+import { type Attempt, leaseAttempts } from './attempts.ts'
+import type { ZookeeperClient } from './client.ts'
 import { fallbackOnExpiry, SessionOverError } from './protocol/errors.ts'
+import type { Stat } from './protocol/requests.ts'
 import type { ZookeeperSessions } from './sessions.ts'
-import { type LeaseLayout, ownLayout, remove } from './wait-queue.ts'
+import { type LeaseLayout, ownLayout, type QueueEntry, remove } from './wait-queue.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -187,4 +190,96 @@ export function zookeeperLeases(
         .toReversed()
     },
   }
+}
+
+// Lists held leases and their waiters, and evicts their holders, for operators.
+
+interface StoredEntry {
+  readonly path: string
+  readonly holder: string
+  readonly stat: Stat
+}
+
+/** Reads the znodes of a name's holders or waiters, oldest first. */
+async function readEntries(
+  client: ZookeeperClient,
+  layout: LeaseLayout,
+  name: string,
+  which: 'holders' | 'waiters',
+): Promise<readonly StoredEntry[]> {
+  const folder = layout.folderOf(name)
+  const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
+  const queue = layout.parseQueue(names)
+  const count = countHolders(queue.map(({ share }) => share))
+  const entries = which === 'holders' ? queue.slice(0, count) : queue.slice(count)
+  const reads = entries.map(async (entry) => {
+    const path = `${folder}/${entry.name}`
+    const node = await client.get(path)
+    return node ? [{ path, holder: layout.holderOf(entry, node.value), stat: node.stat }] : []
+  })
+  return (await Promise.all(reads)).flat()
+}
+
+function leaseInspection(sessions: ZookeeperSessions, layout: LeaseLayout): LeaseInspection {
+  return {
+    async list(prefix, { after = '' } = {}) {
+      requireLength('prefix', prefix, 512)
+      return layout.list(sessions.main(), prefix, after)
+    },
+
+    async waiters(name) {
+      requireLeaseName(name)
+      const waiters = await readEntries(sessions.main(), layout, name, 'waiters')
+      // ZooKeeper reveals its clock only in a write, so the local clock stands in for it.
+      const nowMs = Math.floor(sessions.clock.wallMs())
+      return waiters.map(({ holder, stat: { createdMs = nowMs } }) => ({
+        holder,
+        waitedMs: Math.max(0, nowMs - createdMs),
+      }))
+    },
+
+    async evict(name) {
+      requireLeaseName(name)
+      const client = sessions.main()
+      const holders = await readEntries(client, layout, name, 'holders')
+      const removed = await Promise.all(holders.map(({ path }) => remove(client, path)))
+      return removed.includes(true)
+    },
+  }
+}
+
+/**
+ * Waits for a lease by watching the znode that must be deleted first.
+ * @param predecessor The znode to watch. Without it, any change of the queue wakes the waiter.
+ * @returns `false` if the queue has already changed.
+ */
+async function startWaiting(
+  { parseQueue }: LeaseLayout,
+  attempt: Attempt,
+  line: PlaceInLine,
+  folder: string,
+  entries: readonly QueueEntry[],
+  predecessor: string | undefined,
+): Promise<boolean> {
+  const what = predecessor ?? entries.map(({ name }) => name).join()
+  if (attempt.waits?.what === what) {
+    attempt.waits.line = line
+    return true
+  }
+  const waits = { line, what }
+  attempt.waits = waits
+  const onChange = (): void => {
+    if (attempt.waits !== waits) return
+    attempt.waits = undefined
+    waits.line.wake()
+  }
+  const { client } = attempt.session
+  if (predecessor !== undefined) {
+    if (await client.get(`${folder}/${predecessor}`, onChange)) return true
+  } else {
+    const current = parseQueue((await client.children(folder, onChange)) ?? [])
+    if (current.map(({ name }) => name).join() === what) return true
+  }
+  if (attempt.waits === waits) attempt.waits = undefined
+  return false
 }

@@ -5,7 +5,6 @@
 import type { LogStore, Position, StoredEntry } from '../../core/ports/log-store.ts'
 import type { RecordStore } from '../../core/ports/record-store.ts'
 import { sizeOfMessages } from '../../core/primitives/calls/read-ahead.ts'
-import { batchSize, chooseNext } from './alignment.ts'
 import { countEntries } from './events.ts'
 import { pageMax } from './outputs.ts'
 import { firstCursor, openSourcePartition, type SourcePartition } from './source-partition.ts'
@@ -233,4 +232,40 @@ export async function createIntake(
     if (hasChanged) changedAtMs = nowMs
     return { count, hasMore, hasChanged }
   }
+}
+
+// Watermark alignment: the partition that is furthest behind in event time is counted first. A replay then opens windows in
+// the order of a live run, however unevenly the events are spread over the partitions.
+
+interface AlignedPartition {
+  /** The number of entries that are read but not counted. */
+  buffered(): number
+  /** More entries are probably waiting in the log. */
+  readonly hasBacklog: boolean
+}
+
+/** How many entries are counted at a time. All partitions together then run ahead by a hundredth of `windowsMax`. */
+const batchSize = (windowsMax: number, partitions: number): number =>
+  Math.max(1, Math.min(pageMax, Math.floor(windowsMax / 100 / partitions)))
+
+/**
+ * Returns the partition to count next, or `undefined` if those with entries must wait for one that is further behind.
+ * They always wait for its backlog. They wait for its producers only if `isCrowded`, which leaves room for its windows.
+ *
+ * @param active the partitions that are not idle.
+ */
+function chooseNext<Partition extends AlignedPartition>(
+  active: readonly Partition[],
+  progressMs: (partition: Partition) => number,
+  isCrowded: boolean,
+): Partition | undefined {
+  let next: Partition | undefined
+  let awaitedMs = Infinity
+  for (const partition of active) {
+    if (partition.buffered() > 0) {
+      if (next === undefined || progressMs(partition) < progressMs(next)) next = partition
+    } else if (partition.hasBacklog || isCrowded)
+      awaitedMs = Math.min(awaitedMs, progressMs(partition))
+  }
+  return next !== undefined && progressMs(next) <= awaitedMs ? next : undefined
 }

@@ -24,13 +24,18 @@ import {
   migrationNames,
   type SqlSchema,
 } from '../../core/runtime/migrations/sql-schema.ts'
+import {
+  migrationStatements,
+  mysqlSession,
+  qualifyStatements,
+  revokeDefaultGrantsSql,
+} from '../../core/runtime/migrations/sql-statements.ts'
 import { revokeDefaultGrants, sqlTarget } from '../../core/runtime/migrations/sql-target.ts'
 import { nodeRuntime } from '../../core/runtime/nodejs/node-runtime.ts'
-import { requireSchemaName } from '../../core/runtime/text/sql-schema-names.ts'
+import { inSchema, requireSchemaName } from '../../core/runtime/text/sql-schema-names.ts'
 import { joinedSchemas, storeSchemas } from './catalogue.ts'
 import { grantStatements } from './grants.ts'
 import { type JoinedTables, joinedNames } from './joined-names.ts'
-import { buildScript, buildSection, revocationSection, type ScriptSection } from './script.ts'
 
 export interface MigrateOptions {
   /**
@@ -285,4 +290,46 @@ function requireMigrateOptions(options: MigrateOptions): void {
   }
   if (namespace !== undefined) requireText('namespace', namespace, 100)
   requireInteger('waitMs', waitMs, 0, 86_400_000)
+}
+
+// Migrations as an SQL script, for `psql`, `mariadb`, `sqlite3` or a migration tool.
+
+interface ScriptSection {
+  readonly title: string
+  readonly statements: readonly string[]
+}
+
+function buildSection(
+  schema: SqlSchema,
+  dialect: Dialect,
+  name: string,
+  schemaName?: string,
+): ScriptSection {
+  const statements = qualifyStatements(schemaName, migrationStatements(schema, dialect, name))
+  const isOnline = statements.some((text) => text.startsWith('CREATE INDEX CONCURRENTLY'))
+  const note = isOnline ? ': run these statements one by one, outside a transaction' : ''
+  return { title: `${schema.name}/${name}${note}`, statements }
+}
+
+const revocationSection = (schemaName: string | undefined): ScriptSection => ({
+  title: 'default privileges',
+  statements: [inSchema(revokeDefaultGrantsSql, schemaName)],
+})
+
+/** @param delimiter whether to wrap MySQL procedures in `DELIMITER`, which is a command of the client and not SQL. */
+function buildScript(
+  dialect: Dialect,
+  sections: readonly ScriptSection[],
+  delimiter: boolean,
+): string {
+  if (sections.length === 0) return ''
+  // A procedure keeps the character set of the session that creates it.
+  const session = { title: 'session', statements: ['SET NAMES utf8mb4', mysqlSession] }
+  const terminate = (statement: string): string =>
+    delimiter && dialect === 'mysql' && /^create (or replace )?procedure/i.test(statement)
+      ? `DELIMITER $$\n${statement}$$\nDELIMITER ;\n`
+      : `${statement};\n`
+  return [...(dialect === 'mysql' ? [session] : []), ...sections]
+    .map(({ title, statements }) => `-- ${title}\n${statements.map(terminate).join('')}`)
+    .join('\n')
 }

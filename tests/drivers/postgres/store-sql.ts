@@ -2,7 +2,7 @@
 
 import { withInstalledNames } from '../../../src/core/runtime/migrations/sql-routines.ts'
 import { schemaStatements } from '../../../src/core/runtime/migrations/sql-statements.ts'
-import { routineNames } from '../../../src/drivers/postgres/server/routine-names.ts'
+import { routineNames } from '../../../src/drivers/postgres/connection/statements.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
 
 /** Creates the schema `stores`. */

@@ -14,7 +14,7 @@ import {
 } from '../../../src/tools/console/page/read-models/read-model-list.ts'
 import { selectServices } from '../../../src/tools/console/page/services/service-list.ts'
 import { trackActivity } from '../../../src/tools/console/publishing/activity.ts'
-import { trackRecentEvents } from '../../../src/tools/console/publishing/recent-events.ts'
+import { trackRecentEvents } from '../../../src/tools/console/publishing/publish-activity.ts'
 
 const nowMs = 1_000_000
 

@@ -4,7 +4,7 @@
 import { expect, it } from 'vitest'
 import { assessHealth } from '../../../src/tools/console/page/overview/health.ts'
 import { storeFindings } from '../../../src/tools/console/page/overview/store-findings.ts'
-import { trackRecentEvents } from '../../../src/tools/console/publishing/recent-events.ts'
+import { trackRecentEvents } from '../../../src/tools/console/publishing/publish-activity.ts'
 import { workStatuses } from '../../../src/tools/console/work/jobs/actions.ts'
 import { statuses as scheduleStatuses } from '../../../src/tools/console/work/schedules/schedule-group.ts'
 

@@ -14,11 +14,12 @@ import {
 } from '../../options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../options/option-names.ts'
 import { nodeClock, nodeTimers } from '../../runtime/nodejs/clock.ts'
+import { levelOf } from '../event-catalogue.ts'
 import type { Observer } from '../observer.ts'
-import type { PrometheusOptions } from './instruments.ts'
-import { type MetricsObserver, metricsObserver } from './metrics-observer.ts'
+import { gaugeReaders } from './gauges.ts'
+import { createInstruments, type MetricsContext, type PrometheusOptions } from './instruments.ts'
 import { processMetrics } from './process-metrics.ts'
-import { isTaken, type PrometheusRegistry } from './registry.ts'
+import { isTaken, type PrometheusRegistry, register } from './registry.ts'
 
 /**
  * An observer that registers Holdfast's metrics in your Prometheus registry: `observe: [prometheus(registry)]`. Call it
@@ -60,5 +61,39 @@ function requireBounds(name: string, bounds: readonly number[]): void {
     throw new InvalidArgumentError(
       `${subject} have ${shownValue(bound)}; expected rising numbers from 0`,
     )
+  }
+}
+
+/** They begin at 0, because `increase()` does not see the first increment of a new series. */
+const rareCounters = ['leaseRenewalsFailed', 'leasesLost', 'metricReadsFailed']
+/** The same for the events that the shipped alerting rules select. */
+const rareEvents = [
+  'branchStillPrepared',
+  'entriesMissed',
+  'groupBehind',
+  'jobLeaseLost',
+  'scheduleBlocked',
+  'scheduleSkipped',
+  'scheduledRunFailed',
+  'scheduledRunGivenUp',
+]
+
+export type MetricsObserver = Pick<Observer, 'event' | 'count' | 'measure' | 'snapshot'>
+
+/** The observer behind `prometheus()`, on any clock: counters, histograms and gauges, and a count of warnings and errors. */
+export function metricsObserver(context: MetricsContext): MetricsObserver {
+  const { count, measure } = createInstruments(context)
+  for (const name of rareCounters) count(name, undefined, 0)
+  for (const event of rareEvents) count('events', { event, level: levelOf(event, {}) }, 0)
+  const { gauges, snapshot } = gaugeReaders(context, count)
+  for (const gauge of gauges) register(context.registry, { ...gauge, type: 'gauge' })
+  return {
+    count,
+    measure,
+    snapshot,
+    event(event, fields) {
+      const level = levelOf(event, fields)
+      if (level === 'warn' || level === 'error') count('events', { event, level })
+    },
   }
 }

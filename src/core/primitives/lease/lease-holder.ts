@@ -26,12 +26,12 @@ import {
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { isTimeout } from '../../runtime/lifecycle/shared-signal.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { isTransient } from './lease-attempt.ts'
 import { getRenewals } from './lease-renewals.ts'
 import { LeaseWaiter } from './lease-waiter.ts'
 import { monitorLongWaits } from './long-waits.ts'
-import { publishWaiters } from './published-waiters.ts'
 import type { HeldLease, HolderContext, RenewableLease } from './types.ts'
 import { LeaseWaitQueue } from './wait-queue.ts'
 
@@ -314,4 +314,45 @@ function shedReporter(
 
 function cancelledError(name: string, signal: AbortSignal): CancelledError {
   return new CancelledError(`waiting for "${name}" was aborted`, { cause: signal.reason })
+}
+
+type WaitQueues = ReadonlyMap<string, LeaseWaitQueue>
+
+const waitersShownMax = 1_000
+const sections = processWide(
+  'published-waiters.sections',
+  () => new WeakMap<Observer, { readonly holders: Set<WaitQueues>; withdraw(): void }>(),
+)
+const seenAtMs = new WeakMap<LeaseWaiter, number>()
+
+/**
+ * The snapshot section `waiters`: the names that calls of this process wait for. Taking a lease reads no clock for it, so a
+ * wait counts from when a snapshot first saw it.
+ * @returns a function that removes these queues from the snapshot.
+ */
+function publishWaiters({ observer, runtime }: HolderContext, queues: WaitQueues): () => void {
+  if (observer === silentObserver) return () => {}
+  const holders = sections.get(observer)?.holders ?? new Set()
+  if (holders.size === 0) {
+    const withdraw = observer.snapshot('waiters', () =>
+      toWaiterView(holders, runtime.clock.monotonicMs()),
+    )
+    sections.set(observer, { holders, withdraw })
+  }
+  holders.add(queues)
+  return () => {
+    if (holders.delete(queues) && holders.size === 0) sections.get(observer)?.withdraw()
+  }
+}
+
+function toWaiterView(holders: ReadonlySet<WaitQueues>, nowMs: number): readonly object[] {
+  const queues = [...holders].flatMap((byName) => [...byName.values()])
+  const waits = queues.flatMap(({ name, waiting }) => {
+    const { first } = waiting
+    if (first === undefined) return []
+    const sinceMs = seenAtMs.get(first) ?? nowMs
+    seenAtMs.set(first, sinceMs)
+    return { name, calls: waiting.size, waitedMs: Math.round(nowMs - sinceMs) }
+  })
+  return waits.slice(0, waitersShownMax)
 }

@@ -1,14 +1,15 @@
 /**
  * Kademlia as a pure state machine. This file handles the inputs, and `types.ts` states the guarantees.
  */
+
+import { CorruptDataError } from '../../errors/errors.ts'
 import { onLeave, ping, repairNear, retryRequests, send, updateContact } from './contacts.ts'
-import { probe, probeSeeds, refresh, republish } from './maintenance.ts'
-import { requireMessage } from './message.ts'
+import { lookUp } from './lookup.ts'
 import { beginRepairs, type OnComplete, read, write } from './replication.ts'
 import type { Member } from './routing-table.ts'
 import { initialState, type State } from './state.ts'
 import type { Kademlia, KademliaMessage, KademliaOptions } from './types.ts'
-import { replyTo } from './values.ts'
+import { liveValue, replyTo } from './values.ts'
 
 /** Further reads and writes wait, so that a burst does not overflow the buffers of sockets. */
 const operationsInFlightMax = 32
@@ -136,4 +137,88 @@ function receive(state: State, from: string, message: KademliaMessage): void {
     send(state, from, id, replyTo(state, body))
     updateContact(state, from, incarnation)
   }
+}
+
+// The periodic work of a Kademlia member: probes of seeds, the refresh of buckets, expiry and republishing.
+
+/** Pings up to `bucketSize` seeds that the table lacks and has room for. */
+function probeSeeds(state: State): void {
+  const { table, settings } = state
+  const missing = [...state.seeds.values()].filter(
+    ({ address, id }) => !table.contacts.has(address) && table.hasCapacity(id),
+  )
+  for (let count = 0; count < settings.bucketSize && missing.length > 0; count++) {
+    const [seed] = missing.splice(Math.floor(settings.random() * missing.length), 1) as [Member]
+    ping(state, seed.address)
+  }
+}
+
+function probe(state: State): void {
+  for (const [address, untilMs] of state.silentUntilMs) {
+    if (untilMs <= state.nowMs) state.silentUntilMs.delete(address)
+  }
+  for (const key of state.toRepairLater) state.toRepair.add(key)
+  state.toRepairLater.clear()
+  probeSeeds(state)
+}
+
+/** Looks up this member's id, then a random id in each bucket that this first lookup has not covered. */
+function refresh(state: State, done?: () => void): void {
+  const { self, table, settings } = state
+  for (const key of state.values.keys()) liveValue(state, key)
+  function refreshFrom(index: number): void {
+    if (index === 32) {
+      done?.()
+      return
+    }
+    const target = (self.id ^ Math.floor(2 ** index * (1 + settings.random()))) >>> 0
+    lookUp(state, target, { type: 'find-node', target }, () => refreshFrom(index + 1))
+  }
+  lookUp(state, self.id, { type: 'find-node', target: self.id }, ({ responders }) => {
+    const furthest = responders[settings.bucketSize]
+    refreshFrom(furthest === undefined ? 32 : table.indexOf(furthest.id))
+  })
+}
+
+function republish(state: State): void {
+  for (const key of state.values.keys()) state.toRepair.add(key)
+}
+
+const isName = (value: unknown): boolean => typeof value === 'string' && value.length <= 512
+const isVersion = (value: unknown): boolean =>
+  Array.isArray(value) && value.length === 2 && value.every(Number.isFinite)
+
+function isBody(body: KademliaMessage['body']): boolean {
+  switch (body?.type) {
+    case 'ping':
+    case 'leave':
+      return true
+    case 'find-node':
+      return Number.isInteger(body.target)
+    case 'find-value':
+    case 'find-version':
+      return isName(body.key)
+    case 'store': {
+      const { key, copy } = body
+      if (!isName(key) || typeof copy?.value !== 'string') return false
+      return isVersion(copy.version) && Number.isFinite(copy.retainMs)
+    }
+    case 'reply': {
+      const { contacts = [], version, value = '' } = body
+      if (!Array.isArray(contacts) || contacts.length > 64 || !contacts.every(isName)) return false
+      return typeof value === 'string' && (version === undefined || isVersion(version))
+    }
+    default:
+      return false
+  }
+}
+
+/**
+ * Validation of Kademlia's messages, before they change any state.
+ * @throws {CorruptDataError}
+ */
+function requireMessage(message: KademliaMessage): void {
+  if (Number.isFinite(message?.id) && Number.isFinite(message.incarnation) && isBody(message.body))
+    return
+  throw new CorruptDataError('a message of the hash table is malformed')
 }

@@ -14,7 +14,7 @@ import {
 } from '../../../core/errors/errors.ts'
 import { requireText } from '../../../core/options/arguments.ts'
 import type { MachineRestore, ReplicatedMachine } from '../../../core/protocols/hosts/raft/types.ts'
-import { clientSessions } from '../../../core/protocols/sessions/sessions.ts'
+import { clientSessions, type SessionPicture } from '../../../core/protocols/sessions/sessions.ts'
 import {
   subscribers as newSubscribers,
   type TopicSubscribers,
@@ -24,12 +24,12 @@ import { toWireError } from '../connection/error-codec.ts'
 import { overheadBytes, textBytes } from '../quota/sizes.ts'
 import { type Command, type CommandReply, decodeCommand, encodeReply } from './command.ts'
 import { createExpiryIndex } from './expiry-index.ts'
-import { beginInstall } from './install.ts'
 import { type Keyspace, keyspace, writeCalls } from './keyspace.ts'
 import { orderedMap } from './ordered-map.ts'
-import { restoreCalls } from './restore.ts'
+import { pendingRestore, restoreCalls } from './restore.ts'
 import { snapshotChunks, snapshotTexts } from './snapshot.ts'
-import type { MachineState } from './state.ts'
+import { type KeyspaceFactory, snapshotLoader } from './snapshot-loader.ts'
+import type { MachineState, PendingRestore } from './state.ts'
 
 export interface ClusterMachine extends ReplicatedMachine {
   readonly state: Readonly<MachineState>
@@ -346,4 +346,40 @@ function isLeadership(value: unknown): value is Leadership {
 
 function getOwn<Value>(table: Readonly<Record<string, Value>>, name: string): Value | undefined {
   return Object.hasOwn(table, name) ? table[name] : undefined
+}
+
+/**
+ * Replaces the state with a snapshot, which is loaded beside it and put in place at the end.
+ * Both steps throw `CorruptDataError` or `FormatTooNewError`, and leave the state as it was.
+ */
+function beginInstall(state: MachineState, createKeyspace: KeyspaceFactory): MachineRestore {
+  const decoder = new TextDecoder('utf-8', { fatal: true })
+  const clients: SessionPicture<string>[] = []
+  let restoring: PendingRestore | undefined
+  const loader = snapshotLoader(createKeyspace, {
+    client: (session) => void clients.push(session),
+    restoring(id) {
+      restoring = pendingRestore(id, createKeyspace)
+    },
+    restoringText: (text) => restoring?.add(text),
+  })
+  return {
+    add: (piece) => loader.add(decoder.decode(piece, { stream: true })),
+    finish() {
+      loader.add(decoder.decode())
+      const machine = loader.end()
+      state.clusterId = machine.clusterId
+      state.timeMs = machine.timeMs
+      state.wallOffsetMs = machine.wallOffsetMs
+      state.lastNumber = machine.lastNumber
+      state.clockTerm = machine.clockTerm
+      state.restoring = restoring
+      state.doors.clear()
+      for (const [id, address] of machine.doors) state.doors.set(id, address)
+      state.sessions.restore(clients)
+      state.keyspaces.clear()
+      for (const [name, space] of loader.loaded.keyspaces) state.keyspaces.set(name, space)
+      if (state.keyspaces.size > 0) restoring?.abandon()
+    },
+  }
 }

@@ -3,10 +3,13 @@
  */
 
 import type { TransferContext } from '../../../core/ports/driver.ts'
-import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
-import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { JobItem } from '../../../core/ports/transfer/job-items.ts'
+import type { Collections, Transfer } from '../../../core/ports/transfer/transfer.ts'
+import { ensureSchema, hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import { markValidMs } from '../../shared/connection/move-guard.ts'
+import { jobCollection } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
 import {
@@ -29,7 +32,11 @@ import { presenceLock } from '../server/move-marker.ts'
 import { coreConnection } from '../server/mysql2.ts'
 import { serverKindOf } from '../server/preflight.ts'
 import { nowUs } from '../sql.ts'
-import { mysqlCollections } from './index.ts'
+import type { MysqlTransferContext } from './context.ts'
+import { createJobReader } from './job-reads.ts'
+import { createJobWriter } from './job-writes.ts'
+import { mysqlLogTransfer } from './logs.ts'
+import { mysqlQueueTransfer } from './queues.ts'
 import { mysqlAdditions, mysqlRecordItems } from './records.ts'
 
 const jobDeletions: Deletions = [
@@ -201,4 +208,29 @@ export async function mysqlTransfer(
     clearSpace: (space) => clearSqlSpace(store, space),
     clear: (kind) => clearSql(store, kind, jobDeletions),
   }
+}
+
+/** The collections of a MariaDB or MySQL database, for `holdfast move`. */
+function mysqlCollections(context: MysqlTransferContext): Collections {
+  return {
+    jobs: mysqlJobCollection(context),
+    queues: mysqlQueueTransfer(context),
+    logs: mysqlLogTransfer(context),
+  }
+}
+
+const namesStatement = 'select name from holdfast_job_name where namespace = ? order by name'
+
+/** The jobs and runs of a MariaDB or MySQL database, for `holdfast move`. */
+function mysqlJobCollection(context: MysqlTransferContext): Collection<JobItem> {
+  const { connection, database, namespace } = context
+  return jobCollection({
+    async names() {
+      if (!(await hasTable(database, 'holdfast_job_name'))) return []
+      const rows = await connection.query<{ name: unknown }>(namesStatement, [namespace])
+      return rows.map(({ name }) => String(name))
+    },
+    ...createJobReader(context),
+    ...createJobWriter(context),
+  })
 }

@@ -5,10 +5,16 @@
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { toHex } from '../../../core/runtime/bytes.ts'
-import { withInstalledNames } from '../../../core/runtime/migrations/sql-routines.ts'
+import {
+  type InstalledNames,
+  installedNames,
+  withInstalledNames,
+} from '../../../core/runtime/migrations/sql-routines.ts'
+import { routinesOf } from '../../../core/runtime/migrations/sql-schema.ts'
 import { mapSqlCode } from '../../../core/runtime/text/sql-lexer.ts'
 import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
-import { routineNames } from '../server/routine-names.ts'
+import { postgresJobSchema } from '../jobs/schema.ts'
+import { cacheSchema, postgresStoreSchema, searchSchema } from '../server/schema.ts'
 import type { LocalSetting, Statement } from './sessions.ts'
 
 export type PostgresValue = string | number | bigint | boolean | null | Uint8Array
@@ -107,3 +113,10 @@ export function digest(text: string): string {
   }
   return hash.toString(16)
 }
+
+const schemas = [postgresStoreSchema, searchSchema, cacheSchema, postgresJobSchema]
+
+/** The names under which the driver's functions are installed. Statements use those of the files in `../routines`. */
+export const routineNames: InstalledNames = installedNames(
+  schemas.flatMap((schema) => routinesOf(schema, 'postgres')),
+)

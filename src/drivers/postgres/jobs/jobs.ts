@@ -5,6 +5,7 @@
 import { ConfigurationError, isHoldfastError } from '../../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { JobSearch } from '../../../core/ports/jobs/job-search.ts'
 import type {
   AddResult,
   JobBatchStore,
@@ -29,6 +30,7 @@ import {
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
+import { sqlJobSearch } from '../../shared/jobs/sql-search.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
 import { undoAdd } from '../../shared/jobs/undo-add.ts'
@@ -45,11 +47,11 @@ import {
   type PostgresExchangeResult,
   parseAddResults,
   parseAppendResult,
+  type ScopeOf,
   toAppendValues,
 } from './encoding.ts'
 import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './notifier.ts'
 import { postgresJobSchema } from './schema.ts'
-import { postgresJobSearch } from './search.ts'
 import { APPEND, extendPauseSql, nowMs, pausedUntil, toJobScope, typedJobColumns } from './sql.ts'
 
 type Row = Readonly<Record<string, unknown>>
@@ -327,3 +329,24 @@ export function postgresJobs(
     close: notifier.close,
   }
 }
+
+/** `JobSearch` on Postgres. */
+const postgresJobSearch = (scopeOf: ScopeOf, query: Query): JobSearch =>
+  sqlJobSearch({
+    now: `(select ${nowMs})`,
+    scopeOf,
+    placeholder: (position, value) =>
+      `$${position}::${typeof value === 'number' ? 'bigint' : 'text'}`,
+    tagged(bind, scope, tags) {
+      // The digest must agree with `holdfast_job_sync`.
+      const ids = Object.entries(tags).map(
+        ([name, value]) => `select id as job from holdfast_job_tag where tag = (select
+          substr(sha256(convert_to(${bind(scope)} || length(${bind(name)}) || ':' || ${bind(name + value)}, 'UTF8')), 1, 16))`,
+      )
+      // With `offset 0` the job is looked up by its key alone.
+      return `(${ids.join(' intersect ')}) tagged,
+        lateral (select * from holdfast_job where key = ${bind(scope)} || tagged.job offset 0) found`
+    },
+    ended: (bind, scope) => `holdfast_job where scope || state = ${bind(`${scope}ended`)}`,
+    query,
+  })

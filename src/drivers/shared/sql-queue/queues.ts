@@ -5,19 +5,35 @@
  * Weaker than the port in one case: after a failover to an asynchronous replica, stored messages can be missing, and
  * settled ones can be delivered again.
  */
+
+import type { QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
 import type {
   Published,
   QueueCapabilities,
+  QueueInspection,
   QueueMessage,
   QueueSettings,
 } from '../../../core/ports/queue-store.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { type ClosableQueueStore, openPullConsumers } from '../pull-consumer/pull-consumers.ts'
-import { requireId, requireMessage, requireQueue, requireSettings } from '../queue-arguments.ts'
-import { sqlQueueAdmin } from './admin.ts'
+import { queueAdmin } from '../queue-admin/admin.ts'
+import { readMessagePage, toListedMessage, toPosition } from '../queue-admin/rows.ts'
+import {
+  requireId,
+  requireMessage,
+  requirePage,
+  requireQueue,
+  requireRedrive,
+  requireSettings,
+} from '../queue-arguments.ts'
 import { sqlConsumer } from './consumer.ts'
-import type { QueueRow, SqlQueue, SqlQueueEngine, WithQueue } from './engine.ts'
-import { sqlQueueInspection } from './inspection.ts'
+import {
+  type QueueRow,
+  type SqlQueue,
+  type SqlQueueEngine,
+  toQueueMessage,
+  type WithQueue,
+} from './engine.ts'
 import { sqlPublisher } from './publisher.ts'
 
 export interface SqlQueuesOptions {
@@ -122,6 +138,95 @@ export function sqlQueues(
     async close() {
       await pullConsumers.close()
       engine.close?.()
+    },
+  }
+}
+
+/** An operator's access to queues on a SQL server. */
+function sqlQueueAdmin(
+  engine: SqlQueueEngine,
+  namespace: string,
+  withQueue: (name: string) => WithQueue,
+): QueueAdmin {
+  const prefix = `${namespace}:`
+
+  async function discardAll(queue: SqlQueue): Promise<number> {
+    const last = await engine.lastDeadPosition(queue)
+    let total = 0
+    for (let count = -1; count !== 0; total += count)
+      count = await engine.discard(queue, null, last)
+    return total
+  }
+
+  async function discardIds(
+    queue: SqlQueue,
+    ids: readonly string[],
+    positions: readonly string[] | undefined,
+  ): Promise<number> {
+    const count = await engine.discard(queue, ids, '0', positions)
+    // A parked key may continue.
+    if (count > 0) engine.wake(queue)
+    return count
+  }
+
+  return queueAdmin({
+    // The semicolon follows the colon in byte order.
+    names: async () =>
+      (await engine.names(prefix, `${namespace};`)).map((name) => name.slice(prefix.length)),
+    read: (queue, query) => readMessagePage(query, (rows) => engine.list(prefix + queue, rows)),
+    find: async (queue, id) => (await engine.find(prefix + queue, id)).map(toListedMessage),
+    discard: (name, ids, positions) =>
+      withQueue(name)((queue) =>
+        ids === 'all' ? discardAll(queue) : discardIds(queue, ids, positions),
+      ),
+    async pause(name, isPaused) {
+      await withQueue(name)((queue) => engine.pause(queue, isPaused))
+    },
+    isPaused: (queue) => engine.isPaused(prefix + queue),
+  })
+}
+
+/** Lists and redrives the dead letters of queues on a SQL server. */
+function sqlQueueInspection(
+  engine: SqlQueueEngine,
+  withQueue: (name: string) => WithQueue,
+): QueueInspection {
+  async function redrive(
+    queue: SqlQueue,
+    ids: readonly string[] | 'all',
+    positions: readonly string[] | undefined,
+  ): Promise<number> {
+    const wakeIfMoved = (moved: number): number => {
+      if (moved > 0) engine.wake(queue)
+      return moved
+    }
+    if (ids !== 'all') return wakeIfMoved(await engine.redrive(queue, ids, positions))
+    // A message that fails again gets a later position, so the loop ends.
+    const last = await engine.lastDeadPosition(queue)
+    let total = 0
+    for (let moved = -1; moved !== 0; total += moved) {
+      moved = wakeIfMoved(await engine.redriveUpTo(queue, last))
+    }
+    return total
+  }
+
+  return {
+    async deadLetters(name, page) {
+      requirePage(page)
+      const rows = await withQueue(name)((queue) =>
+        engine.deadLetters(queue, page.after ?? '0', page.limit),
+      )
+      return rows.map((row) => ({
+        position: toPosition(row.position),
+        message: toQueueMessage(row),
+        reason: row.reason,
+        attempts: row.attempts,
+        diedAtMs: row.died_ms,
+      }))
+    },
+    async redrive(name, ids, positions) {
+      requireRedrive(ids, positions)
+      return withQueue(name)((queue) => redrive(queue, ids, positions))
     },
   }
 }

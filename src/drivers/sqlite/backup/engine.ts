@@ -14,19 +14,22 @@ import {
   ConfigurationError,
   CorruptDataError,
   InvalidArgumentError,
+  UnavailableError,
 } from '../../../core/errors/errors.ts'
 import type {
+  ArchivedMoment,
   BackupContext,
   BackupEngine,
   LogFollower,
+  Recovery,
 } from '../../../core/ports/data/backup-engine.ts'
 import { hasWalResetBug, sqliteRemedy } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import type { SyncSqlite } from '../../../core/runtime/sqlite/sqlite.ts'
 import { fileError, inScratchFolder } from '../../shared/backup/file-system.ts'
-import { compareFile } from './comparison.ts'
+import { type CopyConnection, skipCounters } from '../../shared/backup/restored-tables.ts'
+import { advanceAllPositions } from '../logs/advance-positions.ts'
 import { type ReaderProcess, startReaderProcess, withReader } from './reader-process.ts'
 import { restoreFile } from './restore.ts'
-import { finishRestore } from './restored-tables.ts'
 
 /** @param mayCreate if `false`, no table is created, and a file without an id is identified by its path. */
 export function sqliteBackup(
@@ -152,4 +155,73 @@ function requireBackupPath(connection: SyncSqlite): string {
     refuse(`SQLite ${version} can lose writes beside another process; ${sqliteRemedy}`)
   }
   return String(main?.file)
+}
+
+/** How long writers are blocked. If no sample fell within a pause, the next longer one is tried. */
+const pausesMs = [50, 250, 1_000]
+
+/**
+ * Compares a restore with the live SQLite file. Writers are blocked for a few WAL samples, so that a snapshot of the file and
+ * a point in the archive hold the same state.
+ */
+async function compareFile(
+  path: string,
+  scratchFolder: string,
+  archived: ArchivedMoment,
+  signal: AbortSignal,
+): ReturnType<BackupEngine['compare']> {
+  for (const pauseMs of pausesMs) {
+    const live = await withReader(path, signal, async (call) => ({
+      ...(await call('snapshot', pauseMs)),
+      tables: await call('digests'),
+    }))
+    const recovery = await archived(live.untilMs)
+    const restored = await inScratchFolder(scratchFolder, async (folder) => {
+      const copy = join(folder, 'drill.db')
+      const reachedMs = await restoreFile(recovery, copy)
+      if (reachedMs < live.fromMs) return undefined
+      return withReader(copy, signal, async (call) => {
+        await call('checkIntegrity')
+        return { reachedMs, tables: await call('digests') }
+      })
+    })
+    if (restored === undefined) continue
+    const differing = [...new Set([...live.tables.keys(), ...restored.tables.keys()])].filter(
+      (name) => live.tables.get(name)?.digest !== restored.tables.get(name)?.digest,
+    )
+    if (differing.length > 0) {
+      const message = `the restored database differs from "${path}" in ${differing.slice(0, 20).join(', ')}`
+      throw new CorruptDataError(message, { details: { tables: differing } })
+    }
+    const counts = [...live.tables].flatMap(([name, { rows }]) =>
+      name.startsWith('sqlite_') ? [] : rows,
+    )
+    const rows = counts.reduce((sum, count) => sum + count, 0)
+    return { reachedMs: restored.reachedMs, tables: counts.length, rows, incomplete: [] }
+  }
+  throw new UnavailableError(
+    `the backup took no sample of "${path}" for ${pausesMs.at(-1)} ms; verify again`,
+  )
+}
+
+/** Hands the tables of Holdfast in a restored file to a restore, and moves the positions of its topics. */
+async function finishRestore(
+  { finish }: Recovery,
+  call: ReaderProcess['call'],
+  nowMs: number,
+): Promise<void> {
+  if (finish === undefined) return
+  const tables = await call('listTables')
+  const copy: CopyConnection = {
+    has: async (table) => tables.includes(table),
+    run: async (sql) => void (await call('query', sql)),
+    column: (sql) => call('query', sql),
+  }
+  await finish({
+    ...copy,
+    dialect: 'sqlite',
+    skipCounters: (skip) => skipCounters(copy, 'holdfast_document', skip),
+  })
+  if (!tables.includes('holdfast_log_partition')) return
+  for (const sql of advanceAllPositions(nowMs)) await copy.run(sql)
 }

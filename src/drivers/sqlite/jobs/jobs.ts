@@ -4,6 +4,7 @@
 
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { Exchange, ExchangeResult } from '../../../core/ports/jobs/job-exchange.ts'
+import type { JobSearch } from '../../../core/ports/jobs/job-search.ts'
 import type {
   JobBatchStore,
   JobHint,
@@ -24,6 +25,7 @@ import {
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
 import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
+import { sqlJobSearch } from '../../shared/jobs/sql-search.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { withPause } from '../../shared/jobs/timed-pause.ts'
 import { undoAdd } from '../../shared/jobs/undo-add.ts'
@@ -34,12 +36,11 @@ import type { SqliteStoresOptions } from '../store-types.ts'
 import { hashTopic } from '../topic.ts'
 import { planAdd } from './add.ts'
 import { addInTransaction } from './add-in-transaction.ts'
-import { NO_CLOCK, sqliteJobAdmin } from './admin.ts'
+import { type JobTables, NO_CLOCK, sqliteJobAdmin } from './admin.ts'
 import { createCountAdvancer, statusesSql, storedMin } from './counts.ts'
 import { endPauseSql, extendPauseSql, pausedUntil, pauseLeftSql } from './pause.ts'
 import type { Plan } from './plan.ts'
 import { sqliteJobSchema } from './schema.ts'
-import { sqliteJobSearch } from './search.ts'
 import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
 import { planGroupCounts, planMaintenance, planTake } from './take.ts'
 import { planWrite } from './write.ts'
@@ -286,3 +287,22 @@ function combinePlans<const Results extends readonly unknown[]>(
 }
 
 const emptyPlan: Plan<undefined> = { statements: [], parse: () => undefined }
+
+/** `JobSearch` on SQLite. */
+const sqliteJobSearch = (scopeOf: (name: string) => string, read: JobTables['read']): JobSearch =>
+  sqlJobSearch({
+    now: nowForReads,
+    scopeOf,
+    // The clock is ?1 to ?3.
+    placeholder: (position) => `?${position + 3}`,
+    tagged(bind, scope, tags) {
+      const ids = Object.entries(tags).map(
+        ([name, value]) => `SELECT job FROM holdfast_job_tag INDEXED BY holdfast_job_tag_listed
+          WHERE scope = ${bind(scope)} AND name = ${bind(name)} AND value = ${bind(value)}`,
+      )
+      return `(${ids.join(' INTERSECT ')}) CROSS JOIN holdfast_job INDEXED BY sqlite_autoindex_holdfast_job_1 ON id = job`
+    },
+    ended: (bind, scope) =>
+      `holdfast_job INDEXED BY holdfast_job_due WHERE scope = ${bind(scope)} AND state = 'ended'`,
+    query: (text, values) => read(text, ...values),
+  })

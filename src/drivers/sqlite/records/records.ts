@@ -4,6 +4,7 @@
  */
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { shownValue } from '../../../core/options/arguments.ts'
+import type { EntryStore, EntryWrite } from '../../../core/ports/data/entry-store.ts'
 import type {
   Addition,
   RecordCapabilities,
@@ -12,8 +13,11 @@ import type {
   StoredRecord,
 } from '../../../core/ports/record-store.ts'
 import { createBatcher, splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlRow, SqlStatement } from '../../../core/runtime/sql.ts'
+import { batchedEntries } from '../../shared/entries/batched-entries.ts'
+import { liveKeys, type SqlEntryTable, sqlKeyIndexes } from '../../shared/entries/live-keys.ts'
 import { requireName, scopeOf } from '../../shared/names.ts'
 import {
   requireAddition,
@@ -23,11 +27,18 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../../shared/record-arguments.ts'
-import { advanceAndReadCounter, createDueClock } from '../due-clock.ts'
+import {
+  advanceAndReadCounter,
+  advanceCounter,
+  type ClockReading,
+  clockParameters,
+  createDueClock,
+  nowForReads,
+} from '../due-clock.ts'
 import { hashTopic } from '../topic.ts'
-import { sqliteEntries } from './entries.ts'
 import {
   addStatements,
+  entryStatements,
   getStatement,
   listDueStatement,
   listStatement,
@@ -212,4 +223,68 @@ function planAdd(space: string, key: string, addition: Addition): WritePlan {
 
 function parseRecord({ key, value, version }: SqlRow): StoredRecord {
   return { key: String(key), value: String(value), version: BigInt(Number(version)) }
+}
+
+interface SqliteEntriesOptions {
+  readonly timers: Timers
+  readonly durability: 'full' | 'relaxed'
+  scope(space: string): string
+  readClock(): ClockReading
+}
+
+const NEXT_EXPIRY = `SELECT min(expires_ms) - ${nowForReads} AS next_in FROM holdfast_document WHERE expires_ms IS NOT NULL`
+
+/** `EntryStore` in one SQLite file, in the table of records. A batch is one transaction. */
+function sqliteEntries(file: SqlFile, options: SqliteEntriesOptions): EntryStore {
+  const { timers, durability, scope, readClock } = options
+
+  async function select(sql: string, values: readonly (string | number)[] = []) {
+    const statements = [{ sql, parameters: [...clockParameters(readClock()), ...values] }]
+    return (await file.run({ statements, mode: 'read' })).results[0]?.rows ?? []
+  }
+  const table: SqlEntryTable = {
+    byKey: 'holdfast_document',
+    byExpiry: 'holdfast_document INDEXED BY holdfast_document_expires',
+    key: 'key',
+    expires: 'expires_ms',
+    now: '(SELECT ms FROM clock)',
+    count: '? + 0',
+    query(text, values) {
+      let position = 3
+      const numbered = text.replaceAll('?', () => `?${++position}`)
+      return select(`WITH clock (ms) AS ${nowForReads} ${numbered}`, values)
+    },
+  }
+
+  return {
+    ...batchedEntries(timers, { sizeMax: 100, inFlightMax: 2 }, (space) => ({
+      async read(reads) {
+        const reading = readClock()
+        const statements = reads.map(({ key }) => getStatement(reading, scope(space), key))
+        const { results } = await file.run({ statements, mode: 'read' })
+        return results.map(
+          ({ rows: [row] }) => row && { value: String(row.value), version: String(row.version) },
+        )
+      },
+      write: splitOnRefusal(async (writes: readonly EntryWrite[]) => {
+        const planned = writes.map((write) => entryStatements(scope(space), write))
+        const statements = [
+          advanceCounter(readClock(), 1),
+          ...planned.map(([change]) => change),
+          ...planned.flatMap(([, ...longValue]) => longValue),
+        ]
+        const { results } = await file.run({ statements, durability })
+        return writes.map((_, index) => results[index + 1]?.changes === 1)
+      }),
+    })),
+    keys: (space, range) => liveKeys(sqlKeyIndexes(table, scope(space)), range),
+    async sweep(_space, limit) {
+      const nextInMs = (await select(NEXT_EXPIRY))[0]?.next_in
+      if (typeof nextInMs !== 'number') return undefined
+      if (nextInMs > 0) return nextInMs
+      const statements = [advanceCounter(readClock()), ...sweepStatements(limit)]
+      const { results } = await file.run({ statements, durability })
+      return results[1]?.changes === limit ? 0 : 1
+    },
+  }
 }

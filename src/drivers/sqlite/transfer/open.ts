@@ -3,7 +3,7 @@
  */
 
 import type { TransferContext } from '../../../core/ports/driver.ts'
-import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
+import type { Collections, Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { isOwnersScope, namespaceOfScope } from '../../shared/connection/namespaces.ts'
 import {
@@ -21,8 +21,11 @@ import { databaseFromFile } from '../database.ts'
 import { sqliteJobSchema } from '../jobs/schema.ts'
 import { sqliteStoreSchema } from '../schema.ts'
 import { sqliteSearch } from '../search/search.ts'
+import type { SqliteTransferContext } from './context.ts'
 import { openGuardedFile } from './guarded-file.ts'
-import { sqliteCollections } from './index.ts'
+import { sqliteJobCollection } from './jobs.ts'
+import { sqliteLogTransfer } from './logs.ts'
+import { sqliteQueueTransfer } from './queues.ts'
 import { sqliteRecordItems, sqliteStore } from './records.ts'
 
 /** Triggers delete what belongs to a job. */
@@ -91,4 +94,13 @@ async function listNamespaces({ query, queryIfExists }: SqlStore): Promise<reado
     namespaces.push(...rows.map(({ namespace }) => String(namespace)))
   }
   return [...new Set(namespaces)]
+}
+
+/** The collections of a SQLite file, for `holdfast move`. */
+function sqliteCollections(context: SqliteTransferContext): Collections {
+  return {
+    jobs: sqliteJobCollection(context),
+    queues: sqliteQueueTransfer(context),
+    logs: sqliteLogTransfer(context),
+  }
 }

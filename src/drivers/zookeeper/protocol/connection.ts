@@ -5,7 +5,7 @@
 import { connect, isIP, type Socket } from 'node:net'
 import { connect as connectSecurely, TLSSocket } from 'node:tls'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
-import { UnavailableError } from '../../../core/errors/errors.ts'
+import { LimitExceededError, UnavailableError } from '../../../core/errors/errors.ts'
 import type { Timers } from '../../../core/runtime/clock.ts'
 import {
   requireValid,
@@ -13,7 +13,6 @@ import {
 } from '../../../core/runtime/nodejs/tls/certificates.ts'
 import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
 import type { Tls } from '../../shared/credentials.ts'
-import { frameSplitter } from './frames.ts'
 
 export interface Server {
   readonly host: string
@@ -77,4 +76,44 @@ export function openConnection(
       resolve({ send: (frame) => void socket.write(frame), end: () => void socket.destroy() })
     })
   })
+}
+
+// Splits the bytes from a ZooKeeper server into messages, each of which follows its length.
+
+/** Servers do not limit their responses. This holds the names of some million children. */
+export const messageBytesMax = 67_108_864
+
+/** @returns A function that takes the next bytes. It ignores input after an error. */
+export function frameSplitter(
+  onMessage: (bytes: Buffer) => void,
+  onError: (error: Error) => void,
+): (bytes: Buffer) => void {
+  let chunks: Buffer[] = []
+  let length = 0
+  let needed = 4
+  let isBroken = false
+  return (bytes) => {
+    if (isBroken) return
+    chunks.push(bytes)
+    length += bytes.length
+    if (length < needed) return
+    let rest = chunks.length === 1 ? bytes : Buffer.concat(chunks)
+    for (needed = 4; rest.length >= 4; needed = 4) {
+      const declared = rest.readInt32BE()
+      isBroken = declared < 0 || declared > messageBytesMax
+      if (isBroken) return onError(lengthError(declared))
+      needed += declared
+      if (rest.length < needed) break
+      onMessage(rest.subarray(4, needed))
+      rest = rest.subarray(needed)
+    }
+    chunks = [rest]
+    length = rest.length
+  }
+}
+
+function lengthError(declared: number): Error {
+  const summary = `ZooKeeper announced a response of ${declared} bytes`
+  if (declared < 0) return new UnavailableError(summary)
+  return new LimitExceededError(`${summary}; expected at most ${messageBytesMax}`)
 }

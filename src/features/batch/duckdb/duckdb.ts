@@ -6,16 +6,17 @@ import {
   CancelledError,
   ConfigurationError,
   InvalidArgumentError,
+  isHoldfastError,
+  OutcomeUnknownError,
   UnavailableError,
 } from '../../../core/errors/errors.ts'
 import { requireOptions, requireText } from '../../../core/options/arguments.ts'
 import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
-import { classifyEffects } from '../sql/effects.ts'
+import { classifyEffects, firstKeyword } from '../sql/effects.ts'
 import { notify } from '../sql/listeners.ts'
 import type { SqlEngine, SqlQueryOptions, SqlRow, SqlStatement } from '../sql/sql-engine.ts'
 import { requireStatement } from '../sql/statement.ts'
 import type { DuckdbConnection, DuckdbInstance, DuckdbResult } from './duckdb-client.ts'
-import { type Phase, translateDuckdbError } from './duckdb-errors.ts'
 import { bindAll, runSql } from './duckdb-parameters.ts'
 import { createChunkReader } from './duckdb-values.ts'
 
@@ -144,4 +145,32 @@ function watch(connection: DuckdbConnection, { signal, progress }: SqlQueryOptio
     clearInterval(timer)
     signal?.removeEventListener('abort', interrupt)
   }
+}
+
+/** `finished`: the statement has run, and its rows are being read. */
+type Phase = 'preparing' | 'running' | 'finished'
+
+const transactional = new Set('insert update delete merge create drop alter truncate'.split(' '))
+/** After these DuckDB itself may not know what was committed. */
+const severe = /^(FATAL|INTERNAL|IO|HTTP|Network|Connection)$/i
+const transient = /^(Out of Memory|Transaction(Context)?|FATAL|INTERNAL|Network|Connection)$/i
+const transientIo = /HTTP (408|429|5\d\d)|connection|timed? ?out|no space|could not set lock/i
+
+/**
+ * The outcome of an error of DuckDB. Its client gives only a message, which begins with the type: `Binder Error: …`. A statement
+ * runs in a transaction of its own, so a failure rolls back changes to tables, but not files that it has written.
+ */
+export function translateDuckdbError(cause: unknown, sql: string, phase: Phase): Error {
+  const text = errorMessage(cause)
+  const [, type = ''] = /^([A-Za-z ]+) Error: /.exec(text) ?? []
+  const message = isHoldfastError(cause) ? text : `DuckDB: ${text}`
+  if (phase !== 'preparing' && classifyEffects(sql) !== 'none') {
+    const isRolledBack = type !== '' && !severe.test(type) && transactional.has(firstKeyword(sql))
+    if (phase === 'finished' || !isRolledBack) return new OutcomeUnknownError(message, { cause })
+  }
+  if (isHoldfastError(cause)) return cause
+  if (type === 'INTERRUPT') return new CancelledError('the statement was interrupted', { cause })
+  if (transient.test(type) || (/^(IO|HTTP)$/.test(type) && transientIo.test(text)))
+    return new UnavailableError(message, { cause })
+  return new InvalidArgumentError(message, { cause })
 }

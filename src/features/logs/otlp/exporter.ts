@@ -8,15 +8,21 @@ import {
   UnavailableError,
 } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { parseFields } from '../../../core/runtime/framing/protobuf.ts'
 import { retryAfterMs } from '../../../core/runtime/http/retry-after.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import type { HttpClientResponse, Network } from '../../../core/runtime/network.ts'
 import type { Batch } from '../batch-reader.ts'
-import { jsonTransport } from './json-transport.ts'
-import { type ExportResponse, parseExportResponse } from './responses.ts'
 import type { OtlpTarget } from './target.ts'
 import { createExportThrottle } from './throttle.ts'
-import { type OtlpTransport, toLogRecords } from './transport.ts'
+import {
+  type Attributes,
+  answerBytesMax,
+  type LogRecords,
+  type OtlpTransport,
+  toLogRecords,
+} from './transport.ts'
 
 export interface OtlpExporter {
   /** @throws {ConfigurationError} the protocol's package is missing. */
@@ -159,4 +165,93 @@ function redactReason(reason: string, { headers = {} }: OtlpTarget): string {
     .replace(/[\s\p{Cc}]+/gu, ' ')
     .trim()
     .slice(0, 300)
+}
+
+const toKeyValues = (values: Attributes) =>
+  Object.entries(values).map(([key, stringValue]) => ({ key, value: { stringValue } }))
+
+function encodeBody({ resource, observedMs, records }: LogRecords): string {
+  const logRecords = records.map(({ atMs, body, attributes, ...rest }) => ({
+    timeUnixNano: `${atMs}000000`,
+    observedTimeUnixNano: `${observedMs}000000`,
+    ...rest,
+    body: { stringValue: body },
+    attributes: toKeyValues(attributes),
+  }))
+  return JSON.stringify({
+    resourceLogs: [
+      { resource: { attributes: toKeyValues(resource) }, scopeLogs: [{ logRecords }] },
+    ],
+  })
+}
+
+/** OTLP/HTTP with JSON through `Runtime`, for programs that have no OpenTelemetry package, and for the simulator. */
+function jsonTransport(
+  network: Network,
+  { url, headers: custom = {} }: OtlpTarget,
+  signal: AbortSignal,
+): OtlpTransport {
+  const address = new URL(url).hostname.replace(/^\[|\]$/g, '')
+  const headers = {
+    ...Object.fromEntries(Object.entries(custom).map(([key, value]) => [key.toLowerCase(), value])),
+    'content-type': 'application/json',
+  }
+  const request = { url, address, headers, signal, answerBytesMax, timeoutMs: 30_000 }
+  return {
+    isSerial: false,
+    post: (records) => network.request({ method: 'POST', ...request, body: encodeBody(records) }),
+  }
+}
+
+interface ExportResponse {
+  /** The number of records that a partial success rejects. */
+  readonly rejected: number
+  /** The receiver's message, or empty. */
+  readonly reason: string
+  /** A web page, such as the login of a proxy, does not come from a receiver. */
+  readonly isPage: boolean
+}
+
+/**
+ * Parses the response of an OTLP receiver, in JSON or protobuf: a partial success, the reason for a refusal, and when to
+ * retry.
+ */
+export function parseExportResponse({
+  status,
+  headers,
+  body = new Uint8Array(),
+}: HttpClientResponse): ExportResponse {
+  const text = new TextDecoder().decode(body)
+  const isPage = /^\s*<(!doctype html|html)/i.test(text)
+  const isSuccess = status < 300
+  try {
+    const isProtobuf = headers['content-type']?.includes('protobuf')
+    const [count, message] = isProtobuf
+      ? parseProtobufBody(body, isSuccess)
+      : parseJsonBody(text, isSuccess)
+    const rejected = Number(count) > 0 ? Math.ceil(Number(count)) : 0
+    return { rejected, reason: typeof message === 'string' ? message : '', isPage }
+  } catch {
+    // Receivers and proxies also answer in plain text, or with nothing. JSON that was cut off may still have the count.
+    const [, count = 0] = /"rejected_?log_?records"\s*:\s*"?(\d+)/i.exec(text) ?? []
+    const rejected = Number(count)
+    return { rejected, reason: isPage || (isSuccess && rejected === 0) ? '' : text, isPage }
+  }
+}
+
+/** `ExportLogsServiceResponse`, or the `Status` of a failure. */
+function parseProtobufBody(body: Uint8Array, isSuccess: boolean): readonly [unknown, unknown] {
+  const fields = isSuccess ? parseFields(body).messages(1).at(-1) : parseFields(body)
+  return [isSuccess && fields?.count(1), fields?.text(2)]
+}
+
+function parseJsonBody(text: string, isSuccess: boolean): readonly [unknown, unknown] {
+  const json = JSON.parse(text)
+  if (!isSuccess) return [0, json.message ?? text]
+  // Protobuf's JSON printers can also keep the names of the schema.
+  const partial = json.partialSuccess ?? json.partial_success ?? {}
+  return [
+    partial.rejectedLogRecords ?? partial.rejected_log_records,
+    partial.errorMessage ?? partial.error_message,
+  ]
 }

@@ -6,26 +6,27 @@
  * log from the new primary.
  */
 
-import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
-import type { LogFollower } from '../../../core/ports/data/backup-engine.ts'
+import { CorruptDataError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import type { BaseBackup, LogFollower } from '../../../core/ports/data/backup-engine.ts'
 import { exponentialMs } from '../../../core/runtime/backoff.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import {
+  type Archive,
+  baseName,
   type CompleteGeneration,
+  type Generation,
   isComplete,
   isManifestLost,
+  type LogEnd,
   type Manifest,
   manifestName,
 } from './archive.ts'
-import { uploadBase } from './base-upload.ts'
 import { createLogShipper, type LogShipper } from './log-shipper.ts'
 import type { OpenBackup } from './open-backup.ts'
-import { readNewest, requireSoleSource } from './ownership.ts'
+import { isLogSource, type NewestGeneration, readNewest, requireSoleSource } from './ownership.ts'
 import { formatTime } from './recovery-plan.ts'
-import { resumeGeneration } from './resumption.ts'
-import { findExpired } from './retention.ts'
 import type { Step } from './status.ts'
 
 const retry = { baseMs: 1_000, capMs: 3_600_000 }
@@ -270,4 +271,94 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   status.onSuccess('start')
   await Promise.all([maintain(), shipContinuously(), checkContinuously()])
   await current?.close()
+}
+
+/** Of Node's four threads for compression and files, one stays free for the service. */
+const uploadsMax = 3
+
+/**
+ * Uploads a base backup a few pieces at a time, so that reading, compressing and sending overlap.
+ * Returns when the archive has every piece.
+ */
+async function uploadBase(
+  archive: Archive,
+  generation: number,
+  follower: LogFollower,
+  signal: AbortSignal,
+): Promise<BaseBackup & { readonly pieces: number }> {
+  const uploads: Promise<void>[] = []
+  let pieces = 0
+  async function write(bytes: Uint8Array): Promise<void> {
+    pieces += 1
+    const upload = archive.write(baseName(generation, pieces), {}, bytes)
+    upload.catch(() => {}) // It is awaited later.
+    uploads.push(upload)
+    if (uploads.length === uploadsMax) await uploads.shift()
+  }
+  try {
+    const base = await follower.copyBase(write, signal)
+    await Promise.all(uploads)
+    return { ...base, pieces }
+  } finally {
+    await Promise.allSettled(uploads)
+  }
+}
+
+interface Resumed {
+  readonly shipper: LogShipper
+  readonly nextBaseMs: number
+  /** The archive has none of this server's log yet. */
+  readonly isSuccessor: boolean
+}
+
+/**
+ * Continues the newest generation when an archiver starts: on the same database, or after a failover on its successor.
+ * @returns `undefined` if the database does not have the log after `end`.
+ */
+async function resumeGeneration(
+  backup: OpenBackup,
+  last: NewestGeneration,
+  end: LogEnd,
+  signal: AbortSignal,
+): Promise<Resumed | undefined> {
+  const { archive, engine, settings } = backup
+  const follower = await engine.resume(last.number, end.position)
+  if (follower === undefined) return undefined
+  const source = await engine.identify()
+  const isSuccessor = !(await isLogSource(backup, last, source))
+  if (isSuccessor) {
+    // The server already retains its log during this wait, but must not go on doing so if it is refused.
+    await requireSoleSource(backup, source, signal).catch(async (error: unknown) => {
+      await follower.close()
+      if (outcomeOf(error) === 'invalid') await engine.release(last.number)
+      throw error
+    })
+  }
+  await archive.markCompleted(last.number)
+  // After a secret rotation, take a new base backup so that the old secret can be retired soon.
+  const isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
+  // Release 0.6 cannot restore across a failover.
+  const hasFailedOver = (last.manifest?.source ?? source).branch !== source.branch
+  return {
+    shipper: createLogShipper(archive, last.number, follower, end),
+    nextBaseMs: isRotated || hasFailedOver ? 0 : last.sinceMs + settings.everyMs,
+    isSuccessor,
+  }
+}
+
+/**
+ * Retention policy: which generations no restore needs any more.
+ * A generation expires only when a later one reaches back to `horizonMs` and has passed a drill and is not damaged, so
+ * nothing is deleted while backups or drills fail.
+ * @param generations oldest first.
+ */
+export function findExpired(
+  generations: readonly Generation[],
+  horizonMs: number,
+): readonly Generation[] {
+  const oldestNeeded = generations.findLastIndex(
+    ({ sinceMs = Infinity, verifiedMs, isDamaged }) =>
+      sinceMs <= horizonMs && verifiedMs !== undefined && !isDamaged,
+  )
+  return generations.slice(0, Math.max(0, oldestNeeded))
 }

@@ -13,7 +13,6 @@ import { createOpenWindows, type OperatorOptions } from '../operator/open-window
 import type { Span } from '../operator/spans.ts'
 import { createState, type Head, type Row, type State } from '../state.ts'
 import { type ChunkRecord, type ChunkSpace, chunkSpace } from './chunks.ts'
-import { importSnapshot, snapshotSpace } from './snapshots.ts'
 
 export interface StateStore {
   readonly state: State
@@ -142,4 +141,28 @@ export async function claimState(
     isImported: checkpoint.value > 0n && restored.length === 0,
     commit: () => commit(chooseReplaced(segments)),
   }
+}
+
+// Reads the state that releases up to 0.5 stored: a full snapshot under the number of the checkpoint, with a row for every open
+// window. Release 0.6 left one beside its last segment. The next commit deletes them.
+
+export const snapshotSpace = (records: RecordStore, name: string): ChunkSpace =>
+  chunkSpace(records, `aggregation/${name}`)
+
+/** A snapshot can have windows that its watermark has passed. They close before the next event is read. */
+async function importSnapshot(
+  space: ChunkSpace,
+  number: bigint,
+  options: OperatorOptions,
+): Promise<State> {
+  let state = createState(options)
+  const loaded = new Set<Span>()
+  await space.read(number, (row) => {
+    const [kind, content] = row as Row
+    if (kind === 'head') state = { ...createState(options, content.time.watermarkMs), ...content }
+    else if (kind === 'window') state.windows.load(content, loaded)
+    else state.outputs.push(content)
+  })
+  for (const span of loaded) state.windows.markChanged(span)
+  return state
 }

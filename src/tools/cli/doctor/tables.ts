@@ -6,8 +6,15 @@ import { accessSync, constants } from 'node:fs'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import type { ExamineContext } from '../../../core/ports/data/server-findings.ts'
 import type { Driver } from '../../../core/ports/driver.ts'
-import { ledger } from '../../../core/runtime/migrations/sql-schema.ts'
-import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
+import { baseline, routinesStep, sequencesStep } from '../../../core/runtime/migrations/migrator.ts'
+import {
+  allExistSql,
+  findCreatedObjects,
+  laterMigrations,
+  ledger,
+  routinesOf,
+} from '../../../core/runtime/migrations/sql-schema.ts'
+import { hasTable, sqlTarget } from '../../../core/runtime/migrations/sql-target.ts'
 import { nodeRuntime } from '../../../core/runtime/nodejs/node-runtime.ts'
 import { hasWalResetBug, loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
@@ -15,10 +22,11 @@ import { toSqliteValue } from '../../../core/runtime/sqlite/sqlite.ts'
 import { numberPlaceholders } from '../../../core/runtime/text/sql-text.ts'
 import { sqlite } from '../../../drivers/sqlite/driver.ts'
 import { migrations } from '../../../drivers/sqlite/migrations.ts'
+import { joinedSchemas } from '../../migrations/catalogue.ts'
+import { detectStoreSchemas } from '../../migrations/migrate.ts'
 import { listSqliteNamespaces } from '../store/sqlite-store.ts'
 import type { CheckedDatabase, Finding } from './finding.ts'
 import { checkFollowedTables } from './followed-tables.ts'
-import { checkMigrations } from './migrations.ts'
 import { checkUnclaimedWork } from './unclaimed-work.ts'
 import { readUserVersion } from './user-version.ts'
 
@@ -79,4 +87,68 @@ export async function checkTablesInFile(
     file.close()
     await runtime.close()
   }
+}
+
+/** Finds the pending migrations of the schemas that a database has. One that it lacks altogether belongs to an unused feature. */
+async function checkMigrations(
+  database: CheckedDatabase,
+  runtime: Runtime,
+): Promise<readonly Finding[]> {
+  const { dialect } = database
+  const pending: string[] = []
+  const hidden: string[] = []
+  let isNeeded = false
+  let command: string | undefined
+  for (const schema of [...(await detectStoreSchemas(database)), ...Object.values(joinedSchemas)]) {
+    const target = sqlTarget({ runtime }, database, schema)
+    const migrations = laterMigrations(schema, dialect)
+    const canBeOutdated = migrations.length > 0 || routinesOf(schema, dialect).length > 0
+    const names = canBeOutdated ? await target.pending() : []
+    if (names.includes(baseline)) continue
+    command = target.command
+    for (const { name, isOptional, mysql } of migrations) {
+      if (names.includes(name)) {
+        pending.push(`${schema.name}/${name}${isOptional ? ' (optional)' : ''}`)
+        isNeeded ||= !isOptional
+      } else if (dialect === 'mysql' && !(await areVisible(database, mysql))) {
+        hidden.push(`${schema.name}/${name}`)
+      }
+    }
+    for (const step of [routinesStep, sequencesStep].filter((name) => names.includes(name))) {
+      pending.push(`${schema.name}/${step}`)
+      isNeeded = true
+    }
+  }
+
+  const grant = { postgres: ' --grant ROLE', mysql: ' --grant USER@HOST', sqlite: '' }[dialect]
+  const remedy = `run "${command}${grant}" as the owner`
+  const findings: Finding[] = []
+  if (pending.length > 0) {
+    const found = `pending: ${pending.join(', ')}`
+    const finding = { subject: 'migrations', found, text: `migrations: ${found}` }
+    findings.push(
+      isNeeded
+        ? {
+            verdict: 'doubtful',
+            ...finding,
+            remedy: `${remedy}, or start a process that may migrate`,
+          }
+        : { verdict: 'good', ...finding },
+    )
+  }
+  if (hidden.length > 0) {
+    const found = `missing for ${hidden.join(', ')}`
+    const text = `privileges: ${found}; this user cannot use the tables and procedures of these migrations`
+    findings.push({ verdict: 'doubtful', subject: 'privileges', found, text, remedy })
+  }
+  return findings
+}
+
+/** The catalog of MySQL shows an object only to a user with a privilege on it. */
+async function areVisible(
+  database: CheckedDatabase,
+  statements: readonly string[] | undefined,
+): Promise<boolean> {
+  const text = `SELECT 1 FROM DUAL WHERE ${allExistSql('mysql', findCreatedObjects(statements))}`
+  return (await database.run({ text, values: [] })).rows.length > 0
 }

@@ -19,11 +19,11 @@ import {
 } from '../../console/work/locks/lease-names.ts'
 import { readBusyLocks, readLockNames } from '../../console/work/locks/reader.ts'
 import { createStoredLocks } from '../../console/work/locks/stored-locks.ts'
-import type { Eviction, StoredLock } from '../../console/work/locks/types.ts'
+import type { Eviction, StoredHolder, StoredLock } from '../../console/work/locks/types.ts'
 import { printErrorLine, printLine } from '../command-line/output.ts'
 import { openNode, operatorName } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { formatDetail, formatName, formatSummary } from './format.ts'
+import { joinFields } from '../work/format.ts'
 
 interface Request extends StoreValues {
   readonly kind: LockKind | undefined
@@ -132,4 +132,40 @@ export function evict(request: KeyRequest & Omit<Eviction, 'lease'>): Promise<nu
     print(request, { ...lock, evicted: true }, `${formatName(lock)}  evicted from ${holders}`)
     return 0
   })
+}
+
+// Locks as lines for a terminal.
+
+const formatSeconds = (label: string, ms: number | undefined): string =>
+  ms === undefined ? '' : `${label} ${(ms / 1_000).toFixed(1)} s`
+
+const formatName = ({ kind, name, key }: StoredLock): string => joinFields(kind, name, key)
+
+const formatHolder = ({ holder, token, heldMs, remainingMs }: StoredHolder): string =>
+  joinFields(
+    holder,
+    token && `token ${token}`,
+    formatSeconds('held for', heldMs),
+    formatSeconds('expires in', remainingMs),
+  )
+
+function formatSummary(lock: StoredLock): string {
+  const { holders, waiters = [] } = lock
+  return joinFields(
+    formatName(lock),
+    ...(holders.length === 1 ? holders.map(formatHolder) : [`${holders.length} holders`]),
+    waiters.length > 0 ? `${waiters.length} waiting` : '',
+  )
+}
+
+function formatDetail(lock: StoredLock): string[] {
+  const [holds, waits] = lock.kind === 'election' ? ['leader', 'candidate'] : ['holder', 'waiter']
+  const waiters = lock.waiters?.map(({ holder, waitedMs }) =>
+    joinFields(waits, holder || '(unnamed)', formatSeconds('waiting for', waitedMs)),
+  )
+  const lines = [
+    ...lock.holders.map((holder) => joinFields(holds, formatHolder(holder))),
+    ...(waiters ?? [`this engine does not list ${waits}s`]),
+  ]
+  return [formatName(lock), ...lines.map((line) => `  ${line}`)]
 }

@@ -4,13 +4,13 @@
 
 import process from 'node:process'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { RotationReport } from '../../../node/index.ts'
 import { type Command, command } from '../command-line/command.ts'
 import { flag, optional } from '../command-line/option.ts'
 import { printText } from '../command-line/output.ts'
 import { listOf, text } from '../command-line/value-kinds.ts'
 import { recordPortOptions, storeForms, storeOptions } from '../store/store-options.ts'
 import { nodeOptions } from '../transactions/command-line.ts'
-import { formatReport } from './report.ts'
 
 export const reencrypt: Command = command({
   name: 'reencrypt',
@@ -51,3 +51,31 @@ export const reencrypt: Command = command({
     })
   },
 })
+
+const verdicts = {
+  needed: 'Keep the older secrets: stored values need them.',
+  unknown: 'Keep the older secrets until you have dealt with what was not checked.',
+  unused:
+    'No stored value needs an older secret. Backups from before the rotation still do.\nKeep the first secret of HOLDFAST_SECRETS: it was taken as the newest.',
+}
+
+/** The report of `holdfast reencrypt` as text. */
+function formatReport(
+  { oldSecrets, secrets, kinds, unchecked }: RotationReport,
+  isCheck: boolean,
+): string {
+  const records = kinds.find(({ kind }) => kind === 'record')
+  return [
+    ...(isCheck ? [] : [`records written again: ${records?.rewritten ?? 0}`]),
+    ...kinds.map(({ about, checked, rewritten, remaining, until }) => {
+      const counts = [`${checked} checked`, ...(isCheck ? [] : [`${rewritten} rewritten`])]
+      return `${about}: ${counts.join(', ')}, ${remaining} with an older secret${until ? ` (if not rewritten, until ${until})` : ''}`
+    }),
+    ...secrets.map(({ keyId, index, values }) => {
+      const secret = index === undefined ? 'missing in HOLDFAST_SECRETS' : `secret ${index + 1}`
+      return `key ${keyId} (${secret}): needed by ${values} values`
+    }),
+    ...unchecked.map(({ kind, reason }) => `not checked: ${kind}: ${reason}`),
+    verdicts[oldSecrets],
+  ].join('\n')
+}

@@ -4,16 +4,21 @@
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { shownValue } from '../../../core/options/arguments.ts'
-import type { RuleValue, RuleValues } from '../../../features/rules/types.ts'
-import { parseRuleValue } from '../../../features/rules/value-text.ts'
+import type {
+  RuleChange,
+  RuleSetting,
+  RuleTarget,
+  RuleValue,
+  RuleValues,
+} from '../../../features/rules/types.ts'
+import { formatRuleValues, parseRuleValue } from '../../../features/rules/value-text.ts'
 import { createActionLog } from '../../console/work/action-log.ts'
 import { createOperatorRules } from '../../console/work/rules/operator-rules.ts'
 import type { OperatorRules } from '../../console/work/rules/types.ts'
 import { printErrorLine, printLine } from '../command-line/output.ts'
 import { openNode, operatorName } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { formatChange, formatTarget } from './format.ts'
-import { weightNotes } from './weight-notes.ts'
+import { joinFields } from '../work/format.ts'
 
 interface Request extends StoreValues {
   readonly json: boolean
@@ -94,4 +99,70 @@ function parsePairs(pairs: readonly string[]): RuleValues {
     values.set(name, parseRuleValue(text))
   }
   return Object.fromEntries(values)
+}
+
+// Dynamic rules as lines for a terminal.
+
+const formatTime = (atMs: number): string => `${new Date(atMs).toISOString().slice(0, 19)}Z`
+const formatExpiry = (atMs: number | undefined): string =>
+  atMs === undefined ? 'until unset' : `until ${formatTime(atMs)}`
+
+function formatChange(change: RuleChange): string {
+  const { action, target, values, by, atMs, expiresAtMs } = change
+  const expiry = action === 'set' ? formatExpiry(expiresAtMs) : ''
+  return joinFields(formatTime(atMs), action, target, formatRuleValues(values), `by ${by}`, expiry)
+}
+
+function formatTarget({ target, settings, processes }: RuleTarget): readonly string[] {
+  const fromCode = settings
+    .filter(({ override, codeValues }) => override === undefined && codeValues.length > 0)
+    .map(({ name, codeValues }) => `${name}=${codeValues.join('|')}`)
+  const circuits = (['open', 'half-open', 'closed'] as const).flatMap((state) => {
+    const names = processes.filter(({ circuit }) => circuit === state).map(({ process }) => process)
+    return names.length === 0 ? [] : `circuit ${state} in ${names.join(', ')}`
+  })
+  const errors = processes.flatMap(({ process, errors }) =>
+    errors.map((error) => `not applied in ${process}: ${error}`),
+  )
+  const details = [...settings.flatMap(formatOverride), ...circuits, ...errors]
+  if (processes.length === 0) details.push('no running process has this target')
+  return [joinFields(target, fromCode.join(' ')), ...details.map((line) => `  ${line}`)]
+}
+
+function formatOverride({ name, codeValues, override }: RuleSetting): readonly string[] {
+  if (override === undefined) return []
+  const { value, by, expiresAtMs } = override
+  const code = codeValues.length === 0 ? '' : `(code: ${codeValues.join('|')})`
+  return [joinFields(`override ${name}=${value}`, code, `by ${by}`, formatExpiry(expiresAtMs))]
+}
+
+/**
+ * What an operator must know before stopping a drained instance: which callers the weight reaches, and which will ignore it.
+ * @param targets the list before the change.
+ */
+function weightNotes(
+  targets: readonly RuleTarget[],
+  { namespace, target, isDrain }: { namespace: string; target: string; isDrain: boolean },
+): readonly string[] {
+  const service = `${target.split('/', 2).join('/')}/`
+  const instances = targets.filter((each) => each.target.startsWith(service))
+  const callers = callersOf(instances.filter((each) => each.target === target))
+  const served = callersOf(instances.filter((each) => each.target !== target && hasWeight(each)))
+  const ignoring = isDrain ? callers.filter((caller) => !served.includes(caller)) : []
+  const reach = `this reaches the callers in the namespace "${namespace}" of this store: ${callers.join(', ')}. Repeat it for callers in other namespaces or stores`
+  if (ignoring.length === 0) return [reach]
+  return [
+    reach,
+    `the drain is ignored and calls continue in ${ignoring.join(', ')}, because no other instance is left. It applies when there is one`,
+  ]
+}
+
+function callersOf(instances: readonly RuleTarget[]): readonly string[] {
+  return [...new Set(instances.flatMap(({ processes }) => processes.map(({ process }) => process)))]
+}
+
+function hasWeight({ settings }: RuleTarget): boolean {
+  return settings.some(({ override, codeValues }) =>
+    override === undefined ? codeValues.some((weight) => weight > 0) : override.value !== 0,
+  )
 }

@@ -2,16 +2,20 @@
  * `holdfast up PLAN` starts and supervises a system on this machine, and shuts it down gracefully.
  */
 
-import { existsSync, rmSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { accessSync, constants, existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { errorMessage, errorText } from '../../../core/errors/describe-error.ts'
 import { ConfigurationError } from '../../../core/errors/errors.ts'
+import { makePrivateFolder } from '../../../core/runtime/nodejs/private-files.ts'
+import { loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { SqliteFailure, sqliteCodes } from '../../../core/runtime/sqlite/sqlite.ts'
 import { createAccess } from '../../console/server/index.ts'
 import { createProcessLogs } from '../logs/process-logs.ts'
 import { stopRequested } from '../stop-request.ts'
 import { consoleUrl, resolveToken } from './console-token.ts'
-import { createDataFolder, lockFolder } from './data-folder.ts'
 import type { DriverNames } from './driver-names.ts'
 import { type Plan, resolvePlan, withDrivers } from './plan.ts'
 import { openPublicServer, type PublicServer } from './public-server.ts'
@@ -123,4 +127,42 @@ function requireEntries(plan: Plan, baseFolder: string): void {
     if (existsSync(resolve(baseFolder, entry))) continue
     throw new ConfigurationError(`the entry of service "${name}" is missing: ${entry}`)
   }
+}
+
+// The data folder of `holdfast up` and `holdfast demo`.
+
+/** Makes the folder, or a temporary one. @throws {ConfigurationError} it cannot be made or written. */
+function createDataFolder(path: string | undefined): string {
+  try {
+    if (path === undefined) return mkdtempSync(join(tmpdir(), 'holdfast-'))
+    const folder = resolve(path)
+    makePrivateFolder(folder)
+    accessSync(folder, constants.W_OK | constants.X_OK)
+    return folder
+  } catch (cause) {
+    const subject = path === undefined ? `the folder ${tmpdir()}` : `--data ${resolve(path)}`
+    throw new ConfigurationError(
+      `${subject} cannot be used: ${(cause as Error).message}; choose a writable folder with --data`,
+      { cause },
+    )
+  }
+}
+
+/**
+ * Two runs of a plan on one folder would run processes with the same names. The lock is an open SQLite transaction, which the
+ * operating system releases however this process ends.
+ */
+function lockFolder(folder: string, plan: string): void {
+  const lock = loadSqlite().open(join(folder, `${encodeURIComponent(plan)}.lock`))
+  try {
+    lock.exec('PRAGMA busy_timeout = 1000; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
+  } catch (cause) {
+    if (!(cause instanceof SqliteFailure) || cause.resultCode !== sqliteCodes.busy) throw cause
+    throw new ConfigurationError(
+      `"${plan}" is already running on ${folder}; stop it, or choose another folder with --data`,
+      { cause },
+    )
+  }
+  // The listener also keeps the connection from being garbage-collected.
+  process.once('exit', () => lock.close())
 }

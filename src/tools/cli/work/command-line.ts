@@ -3,12 +3,47 @@
  */
 
 import { requireOneOf } from '../../../core/options/arguments.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
+import { parseExactJson } from '../../console/work/forms/exact-json.ts'
 import type { WorkAction } from '../../console/work/types.ts'
 import { type Command, command, type Operand } from '../command-line/command.ts'
-import { flag, type OptionTable, optional, required, withDefault } from '../command-line/option.ts'
+import {
+  flag,
+  type OptionTable,
+  optional,
+  required,
+  type ValueKind,
+  withDefault,
+} from '../command-line/option.ts'
 import { text, wholeNumber } from '../command-line/value-kinds.ts'
 import { storeForms, storeNotes, storeOptions } from '../store/store-options.ts'
-import { json, tags } from './value-kinds.ts'
+
+// The values that only the options of `holdfast work …` take.
+
+/** It accumulates, because a condition that is dropped would widen an action. */
+const tags: ValueKind<JobTags> = {
+  placeholder: 'NAME=VALUE,…',
+  expected: 'NAME=VALUE, or several of different names with commas between them',
+  accumulates: true,
+  parse(input) {
+    // A comma belongs to the value unless another pair follows it.
+    const pairs = input.split(/,(?=[^,=]+=)/).map((pair) => /^([^=]+)=(.+)$/s.exec(pair)?.slice(1))
+    const byName = Object.fromEntries(pairs.filter((pair) => pair !== undefined))
+    return Object.keys(byName).length === pairs.length ? byName : undefined
+  },
+}
+
+const json: ValueKind<unknown> = {
+  placeholder: 'JSON',
+  expected: 'JSON, with integers above 2^53 in quotes',
+  parse(input) {
+    try {
+      return parseExactJson(input)
+    } catch {
+      return undefined
+    }
+  },
+}
 
 const common = {
   store: optional(text('URL'), storeForms),

@@ -5,8 +5,13 @@
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { createEventLog } from './events.ts'
 import { createHistories, historySteps } from './histories.ts'
-import { partitionSnapshots } from './snapshots.ts'
-import type { ConsoleView, ViewSource } from './view.ts'
+import {
+  type ConsoleView,
+  isFailure,
+  type ProcessView,
+  type Snapshots,
+  type ViewSource,
+} from './view.ts'
 
 export interface LiveViews {
   /** @returns `undefined` if there are too many readers. */
@@ -132,4 +137,39 @@ export function createLiveViews(options: LiveViewOptions): LiveViews {
       for (const reader of readers.keys()) disconnect(reader)
     },
   }
+}
+
+/** A process counts as unresponsive after this time, which tolerates a brief stall. */
+const silentMs = 3_000
+/** Every process that uses a queue publishes the same statistics for it. */
+const sharedPrefix = 'queues/'
+
+/** Splits snapshots into fresh and stale ones, and deduplicates the sections that all processes share. */
+export function partitionSnapshots(
+  published: Snapshots,
+  processes: readonly ProcessView[],
+  nowMs: number,
+): { readonly fresh: Snapshots; readonly silent: Snapshots } {
+  const fresh: Record<string, Snapshots[string]> = {}
+  const silent: Record<string, Snapshots[string]> = {}
+  const seen = new Set<string>()
+  const latestFirst = [...processes].sort((a, b) => (b.answeredAtMs ?? 0) - (a.answeredAtMs ?? 0))
+  for (const { instance, pid, answeredAtMs = 0 } of latestFirst) {
+    const sections = published[instance]
+    if (sections === undefined) continue
+    if (pid === null || nowMs - answeredAtMs > silentMs) {
+      silent[instance] = sections
+      continue
+    }
+    const unique = Object.entries(sections).filter(
+      ([name, part]) => !seen.has(name) || isFailure(part),
+    )
+    for (const [name, part] of unique)
+      if (name.startsWith(sharedPrefix) && !isFailure(part)) seen.add(name)
+    fresh[instance] = Object.fromEntries(unique)
+  }
+  // The supervisor of `holdfast up` offers commands, and is not among the processes.
+  const { supervisor } = published
+  if (supervisor && !('supervisor' in silent)) fresh.supervisor ??= supervisor
+  return { fresh, silent }
 }

@@ -4,7 +4,7 @@ import type { PrometheusOptions } from '../../../../src/core/observability/metri
 import {
   type MetricsObserver,
   metricsObserver,
-} from '../../../../src/core/observability/metrics/metrics-observer.ts'
+} from '../../../../src/core/observability/metrics/prometheus.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { inVirtualTime } from '../../../../src/testing/world.ts'
 

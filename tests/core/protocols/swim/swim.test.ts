@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
 import type { MemberState } from '../../../../src/core/protocols/failure-detection/types.ts'
 import { Rumors } from '../../../../src/core/protocols/gossip/rumors.ts'
+import { Suspicion } from '../../../../src/core/protocols/swim/dissemination.ts'
 import {
   overrides,
   type SwimMessage,
   type Update,
 } from '../../../../src/core/protocols/swim/message.ts'
-import { Suspicion } from '../../../../src/core/protocols/swim/suspicion.ts'
 import { Swim } from '../../../../src/core/protocols/swim/swim.ts'
 import {
   periodMs,

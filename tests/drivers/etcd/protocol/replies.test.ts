@@ -6,7 +6,7 @@ import {
   parseReply,
   readLines,
   readText,
-} from '../../../../src/drivers/etcd/protocol/json-replies.ts'
+} from '../../../../src/drivers/etcd/protocol/json-transport.ts'
 import { encodeFrame, readMessages } from '../../../../src/drivers/etcd/protocol/protobuf.ts'
 import { failureAtQuota } from '../../../../src/drivers/etcd/protocol/quota.ts'
 import {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
-import { createAppendNotifier } from '../../../../src/drivers/postgres/logs/append-notifier.ts'
+import { createAppendNotifier } from '../../../../src/drivers/postgres/logs/entries.ts'
 import { inVirtualTime } from '../../../../src/testing/world.ts'
 
 it('merges the notifications of frequent batches, and does not delay those of single entries', () =>

@@ -5,7 +5,7 @@ import { requireEnsemble } from '../../../../src/drivers/zookeeper/protocol/addr
 import {
   frameSplitter,
   messageBytesMax,
-} from '../../../../src/drivers/zookeeper/protocol/frames.ts'
+} from '../../../../src/drivers/zookeeper/protocol/connection.ts'
 import { JuteReader, JuteWriter } from '../../../../src/drivers/zookeeper/protocol/jute.ts'
 import {
   readAcl,

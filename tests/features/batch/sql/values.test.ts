@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { translateDuckdbError } from '../../../../src/features/batch/duckdb/duckdb-errors.ts'
+import { translateDuckdbError } from '../../../../src/features/batch/duckdb/duckdb.ts'
 import { classifyEffects } from '../../../../src/features/batch/sql/effects.ts'
 import {
   createRowBuilder,

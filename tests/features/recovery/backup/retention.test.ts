@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { findExpired } from '../../../../src/features/recovery/backup/retention.ts'
+import { findExpired } from '../../../../src/features/recovery/backup/archiver.ts'
 
 const generations = [
   { number: 1, sinceMs: 100, verifiedMs: 110 },

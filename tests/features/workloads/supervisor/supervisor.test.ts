@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { supervisor, workload } from '../../../../src/api/compute.ts'
-import { createTrend } from '../../../../src/features/workloads/supervisor/trend.ts'
+import { createTrend } from '../../../../src/features/workloads/supervisor/diagnosis.ts'
 import { type AgentFixture, withAgents } from '../../../scenarios/workload/fixture.sim.ts'
 
 const well = { answer: () => ({ status: 200 }) }

@@ -9,7 +9,7 @@ import { job, workflow } from '../../../../src/api/jobs.ts'
 import { queue, topic } from '../../../../src/api/messaging.ts'
 import { saga } from '../../../../src/api/transactions.ts'
 import { nodeRuntime } from '../../../../src/core/runtime/nodejs/node-runtime.ts'
-import { receiveWorkReports } from '../../../../src/features/workloads/agent/work-reports.ts'
+import { receiveWorkReports } from '../../../../src/features/workloads/agent/replica-runner.ts'
 import { holdfast } from '../../../../src/index.ts'
 
 it('a node reports each kind of work while it waits, and nothing afterwards', async () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { partitionSnapshots } from '../../../../src/tools/console/server/snapshots.ts'
+import { partitionSnapshots } from '../../../../src/tools/console/server/live-views.ts'
 import type { ProcessView } from '../../../../src/tools/console/server/view.ts'
 
 const nowMs = 100_000

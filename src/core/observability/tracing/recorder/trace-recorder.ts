@@ -5,6 +5,7 @@
  * Not promised: a whole trace. Each process decides alone what it keeps, and forgets all when it ends.
  */
 
+import { errorMessage, errorReport } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors/errors.ts'
 import {
   requireBoolean,
@@ -17,13 +18,16 @@ import {
 } from '../../../options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../options/option-names.ts'
 import type { Clock } from '../../../runtime/clock.ts'
-import { asyncContext } from '../../../runtime/lifecycle/async-context.ts'
+import { type AsyncContext, asyncContext } from '../../../runtime/lifecycle/async-context.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
-import { type Observer, silentObserver } from '../../observer.ts'
+import { type Observer, type Span, type SpanOptions, silentObserver } from '../../observer.ts'
+import { readTraceparent } from '../../traceparent.ts'
+import { errorTypeOf } from '../conventions.ts'
+import { comesFromOutside, readTracestate } from '../propagation.ts'
 import type { FoundTrace, RecordedTrace, TraceQuery } from '../recorded-trace.ts'
-import type { SpanRecord } from './span-record.ts'
-import { type TraceBuffer, traceBuffer } from './trace-buffer.ts'
-import { createTracer } from './tracer.ts'
+import { SpanRecord } from './span-record.ts'
+import { type BufferedTrace, type TraceBuffer, traceBuffer } from './trace-buffer.ts'
 
 export interface TraceRecorderOptions {
   /**
@@ -156,4 +160,70 @@ function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>
   }
   const by = query.order === 'slowest' ? 'tookMs' : 'startMs'
   return matches.sort((a, b) => b[by] - a[by]).slice(0, query.limit)
+}
+
+/**
+ * The tracer of the recorder: it gives each span its ids and its parent, and times it. Inside another tracer it takes that
+ * one's ids, so that the console and the user's own tools show the same trace.
+ */
+function createTracer(
+  { clock, random }: Pick<Runtime, 'clock' | 'random'>,
+  context: AsyncContext<SpanRecord>,
+  buffer: TraceBuffer,
+  sampleShare: number,
+): Observer['span'] {
+  /** By the last 56 bits of the id, as OpenTelemetry does: all processes agree, and a smaller share is part of a larger. */
+  const isSampled = (traceId: string): boolean =>
+    sampleShare === 1 || Number.parseInt(traceId.slice(18, 31), 16) >= (1 - sampleShare) * 2 ** 52
+
+  let spare: string | undefined
+
+  /** One random id has enough bits for two span ids. */
+  function newSpanId(): string {
+    const drawn = spare ?? random.id('trace')
+    spare = spare === undefined ? drawn.slice(16) : undefined
+    return drawn.slice(0, 16)
+  }
+
+  function begin(name: string, options: SpanOptions, outer: Span | undefined): SpanRecord {
+    const remote = readTraceparent(options.parent)
+    const local = remote || comesFromOutside(options) ? undefined : context.getStore()
+    const parent = remote ?? local
+    const traceId = parent?.traceId ?? random.id('trace')
+    const ids = readTraceparent(outer?.traceparent) ?? {
+      traceId,
+      spanId: newSpanId(),
+      traceFlags: parent?.traceFlags ?? Number(isSampled(traceId)),
+    }
+    const span = new SpanRecord(name, options, ids, clock.monotonicMs())
+    span.parentId = parent?.spanId
+    span.tracestate = remote ? readTracestate(options.tracestate) : local?.tracestate
+    return span
+  }
+
+  function end(span: SpanRecord, trace: BufferedTrace): void {
+    span.endMs = clock.monotonicMs()
+    buffer.onEnd(span, trace)
+  }
+
+  return (name, options, work, outer) => {
+    const span = begin(name, options, outer)
+    if (!isSampled(span.traceId)) return context.run(span, work, span)
+    const trace = buffer.onStart(span)
+    const onError = (error: unknown): never => {
+      const type = errorTypeOf(error, options)
+      if (type === undefined) span.set('refused', errorMessage(error))
+      else span.fail(type, errorMessage(error), errorReport(error))
+      end(span, trace)
+      throw error
+    }
+    try {
+      return Promise.resolve(context.run(span, work, span)).then((result) => {
+        end(span, trace)
+        return result
+      }, onError)
+    } catch (error) {
+      return onError(error)
+    }
+  }
 }

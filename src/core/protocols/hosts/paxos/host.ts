@@ -12,20 +12,19 @@ import {
 } from '../../../errors/errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
+import type { NodeId } from '../../paxos/ballot.ts'
 import type { Message } from '../../paxos/message.ts'
 import { changed } from '../../paxos/multi-decree/reconfiguration.ts'
 import { deadlineMs, type PaxosState, paxos, status, step, take } from '../../paxos/paxos.ts'
 import { isDiskStalled } from '../../paxos/state.ts'
-import type { PaxosInput, PaxosOutputs } from '../../paxos/types.ts'
+import type { PaxosInput, PaxosOutputs, PaxosWrite } from '../../paxos/types.ts'
 import { diskStall } from '../wal/disk-stall.ts'
 import { encode } from './codec.ts'
 import { withDeduplication } from './deduplication.ts'
 import { parseMemberInput } from './message-shape.ts'
-import { addressBook } from './peers.ts'
 import { clientRequests } from './requests.ts'
-import { paxosStorage } from './storage.ts'
+import { type PaxosStorage, paxosStorage } from './storage.ts'
 import type { ClientMessage, PaxosHost, PaxosHostOptions, StopReason } from './types.ts'
-import { writer } from './writer.ts'
 
 const datagramBytesMax = 65_507
 
@@ -215,5 +214,82 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     stopped,
     close,
     [Symbol.asyncDispose]: close,
+  }
+}
+
+interface AddressBook {
+  addressOf(node: NodeId | undefined): string | undefined
+  recordSource(node: NodeId, source: string): void
+}
+
+/** Beyond this limit, the least recently seen address is evicted. */
+const unconfiguredMax = 100
+
+/** Looks up a member's address in the configurations, or else uses the source of its last message. */
+function addressBook({ durable }: PaxosState): AddressBook {
+  const unconfigured = new Map<NodeId, string>()
+
+  function configuredAddress(node: NodeId): string | undefined {
+    for (const { configuration } of durable.configurations.toReversed()) {
+      const address = configuration.addresses[node]
+      if (address !== undefined) return address
+    }
+    return durable.genesis.configuration.addresses[node]
+  }
+
+  return {
+    addressOf(node) {
+      return node === undefined ? undefined : (configuredAddress(node) ?? unconfigured.get(node))
+    },
+    recordSource(node, source) {
+      if (configuredAddress(node) !== undefined) return
+      unconfigured.delete(node)
+      unconfigured.set(node, source)
+      const [first] = unconfigured.keys()
+      if (unconfigured.size > unconfiguredMax && first !== undefined) unconfigured.delete(first)
+    },
+  }
+}
+
+interface Writer {
+  add(write: PaxosWrite): void
+}
+
+/**
+ * Group commit: writes that arrive while the disk is busy are stored together, in order, with one sync.
+ * @param onDurable Receives the last durable ticket.
+ * @param onError Called once, after which the writer stops.
+ */
+function writer(
+  storage: PaxosStorage,
+  spawn: (work: () => Promise<void>) => void,
+  onDurable: (writeSequence: number) => void,
+  onError: (error: unknown) => void,
+): Writer {
+  let waiting: PaxosWrite[] = []
+  let isBusy = false
+
+  async function drain(): Promise<void> {
+    while (waiting.length > 0) {
+      const batch = waiting
+      waiting = []
+      try {
+        await storage.write(batch)
+      } catch (error) {
+        onError(error)
+        return
+      }
+      onDurable(batch.at(-1)?.ticket ?? 0)
+    }
+    isBusy = false
+  }
+
+  return {
+    add(write) {
+      waiting.push(write)
+      if (isBusy) return
+      isBusy = true
+      spawn(drain)
+    },
   }
 }

@@ -4,6 +4,7 @@
 
 import { silentObserver } from '../../../observability/observer.ts'
 import { checkOptionNames, optionNames } from '../../../options/option-names.ts'
+import type { ByteStream, Network } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { requireLoopback } from '../../../runtime/tls/credentials.ts'
 import { raft } from '../../raft/raft.ts'
@@ -21,7 +22,6 @@ import { type KnownDiskIds, openKnownDiskIds } from './transport/known-disk-ids.
 import { memberNetwork } from './transport/member-network.ts'
 import { protocolVersions } from './transport/message-codec.ts'
 import type { LocalPeer } from './transport/peer-handshake.ts'
-import { reservePort } from './transport/port-reservation.ts'
 import type { RaftHost, ReplicatedMachine } from './types.ts'
 
 /** The parts of a host that tests or an embedding host can replace. */
@@ -191,4 +191,37 @@ async function restoreMachine(storage: RaftStorage, machine: ReplicatedMachine):
   const stored = await storage.readSnapshot()
   const finish = stored && (await loadSnapshot(stored, machine))
   finish?.()
+}
+
+interface ReservedPort {
+  /** The same network; its first `listen` on the held address gets the listener that is there. */
+  readonly network: Network
+  /** For a start that failed. */
+  release(): Promise<void>
+}
+
+/**
+ * Reserves the member's port before its folder is opened. A duplicate process then fails on the address, instead of repairing
+ * the running member's log. Connections that arrive early are closed, and the peers redial.
+ * @throws {ConfigurationError} the address is taken or not ours.
+ */
+async function reservePort(network: Network, address: string): Promise<ReservedPort> {
+  let onStream = (stream: ByteStream): void => stream.destroy()
+  const listener = await network.listen(address, (stream) => onStream(stream))
+  let taken = false
+  return {
+    network: {
+      async listen(requested, accept, options) {
+        if (requested !== address || taken) return network.listen(requested, accept, options)
+        taken = true
+        onStream = accept
+        return listener
+      },
+      connect: (target, options) => network.connect(target, options),
+      bind: (requested, receive) => network.bind(requested, receive),
+      resolve: (name, type, options) => network.resolve(name, type, options),
+      request: (request) => network.request(request),
+    },
+    release: () => listener.close(),
+  }
 }

@@ -5,16 +5,32 @@
  * loses to the one that this commit causes, however late it arrives and whichever process has made it.
  */
 import { errorFields } from '../../../../core/errors/describe-error.ts'
-import { outcomeOf } from '../../../../core/errors/errors.ts'
+import {
+  DeadlineExceededError,
+  InvalidArgumentError,
+  outcomeOf,
+} from '../../../../core/errors/errors.ts'
+import { shownValue } from '../../../../core/options/arguments.ts'
 import type { StoredDocument } from '../../../../core/ports/search/search-store.ts'
+import { withoutContext } from '../../../../core/runtime/lifecycle/continuation.ts'
+import { onAbort } from '../../../../core/runtime/lifecycle/shared-signal.ts'
+import { untilAborted } from '../../../../core/runtime/lifecycle/until-aborted.ts'
+import { scheduleTimeout } from '../../../../core/runtime/sleep.ts'
+import { encodeJson } from '../../../../core/values/json/encode.ts'
+import { restore } from '../../../../core/values/json/restore.ts'
 import { toDocumentId } from '../../documents.ts'
+import type { IndexLayout } from '../../layout.ts'
 import type { Catalog } from '../catalog.ts'
-import { encodeDocument, lenientContent, strictContent, tombstone } from '../contents.ts'
+import {
+  type EncodedDocument,
+  encodeDocument,
+  lenientContent,
+  strictContent,
+  tombstone,
+} from '../contents.ts'
 import type { IndexContext } from '../context.ts'
 import type { Generation } from '../generations.ts'
 import { clockVersion } from '../versions.ts'
-import { callLoad } from './load-call.ts'
-import { carryOverFields } from './removed-fields.ts'
 import type { TableSource } from './source-option.ts'
 
 export interface TableContext extends IndexContext {
@@ -180,5 +196,87 @@ async function isolateFailures(
       failed.push(...group.filter((_, at) => !successes[at]))
       hasGivenUp ||= givesUp && !successes.includes(true)
     }
+  }
+}
+
+/** Clients return a `char(n)` with its padding, which a key lacks. */
+const withoutPadding = ({ changes }: TableSource, id: string): string =>
+  id.replace(changes.hasListKey ? /(?<! ) +(?="[,\]])/g : /(?<! ) +$/, '')
+
+/** One call of the user's `load`: its time limit, and the check of its result. */
+async function callLoad(
+  { node, name, source, calls, stopping, signal }: IndexContext & { readonly source: TableSource },
+  ids: readonly string[],
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, unknown>> {
+  const { timers } = node.runtime
+  const subject = `load() of the search index "${name}"`
+  const ended = new AbortController()
+  const unlisten = onAbort(signal, () => ended.abort(signal.reason))
+  const timer = scheduleTimeout(timers, timeoutMs, () => {
+    // A shutdown waits for as long as its `drainMs` says.
+    if (stopping.aborted) return
+    ended.abort(
+      new DeadlineExceededError('not-applied', `${subject} did not end within ${timeoutMs} ms`),
+    )
+  })
+  const load = async () => source.load([...ids], { signal: ended.signal })
+  let loaded: unknown
+  try {
+    signal.throwIfAborted()
+    loaded = await withoutContext(timers, () => calls.run(() => untilAborted(load(), ended.signal)))
+  } catch (error) {
+    throw ended.signal.reason ?? error
+  } finally {
+    unlisten()
+    timer.cancel()
+  }
+  if (!(loaded instanceof Map)) {
+    throw new InvalidArgumentError(
+      `${subject} returned ${shownValue(loaded)}; expected a Map from id to document`,
+    )
+  }
+  const asked = new Set(ids)
+  const rows = new Map<string, unknown>()
+  let unaskedCount = 0
+  for (const [id, document] of loaded) {
+    // Otherwise every row would look deleted.
+    if (!['string', 'number', 'bigint'].includes(typeof id))
+      throw new InvalidArgumentError(
+        `${subject} returned the id ${shownValue(id)}; expected text or an integer`,
+      )
+    const text = asked.has(String(id)) ? String(id) : withoutPadding(source, String(id))
+    if (!asked.has(text)) unaskedCount += 1
+    else if (text === String(id) || !rows.has(text)) rows.set(text, document)
+  }
+  // The missing rows may be among the others, and must not count as deleted.
+  if (unaskedCount > 0 && rows.size < asked.size) {
+    throw new InvalidArgumentError(
+      `${subject} returned ${unaskedCount} ids that were not asked for, and lacks some that were; expected a Map keyed by the ids that it is given`,
+    )
+  }
+  return rows
+}
+
+/** A `load` returns the fields of its own generation. Where it stands in for another, that one keeps its values of the remaining fields. */
+function carryOverFields(
+  own: IndexLayout,
+  other: IndexLayout,
+  encoded: EncodedDocument,
+  previous: StoredDocument | undefined,
+): EncodedDocument {
+  if (previous === undefined) return encoded
+  const [stored, old] = [JSON.parse(encoded.body), JSON.parse(previous.body)]
+  const [value, oldValue] = [stored, old].map((one) => Object(restore(one.value, one.types)))
+  const isRemoved = (name: string): boolean =>
+    other.fields.has(name) && !own.fields.has(name) && value[name] === undefined
+  const entries = Object.entries(oldValue).filter(([name]) => isRemoved(name))
+  if (entries.length === 0) return encoded
+  const carried = Object.fromEntries(entries)
+  const { text = '', types } = encodeJson('a document', { ...value, ...carried }) ?? {}
+  const codec = stored.codec ?? old.codec
+  return {
+    body: JSON.stringify({ version: stored.version, value: JSON.parse(text), types, codec }),
+    document: { ...Object(encoded.document), ...carried },
   }
 }

@@ -3,9 +3,11 @@
  */
 
 import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
+import { findOffers } from '../data/commands.ts'
 import { useHistories } from '../data/histories.ts'
 import { readSections } from '../data/published.ts'
-import { type ConsoleView, session } from '../data/view.ts'
+import { type ConsoleView, mayAct, session } from '../data/view.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { selectLocks } from '../locks/lock-list.ts'
 import { Warnings } from '../overview/events.tsx'
@@ -14,7 +16,8 @@ import { NotFound } from '../parts/not-found.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { byteParts, formatDuration, formatTime, pluralize } from '../parts/quantity.tsx'
 import { More } from '../parts/rows.tsx'
-import { Profiling } from '../profiling/profiling.tsx'
+import { Inspector } from '../profiling/inspector.tsx'
+import { Profile } from '../profiling/profile.tsx'
 import { selectQueues } from '../queues/queue-list.ts'
 import { selectOwned } from '../transactions/reported.ts'
 import { WorkersOfProcess } from '../workers/workers.tsx'
@@ -182,6 +185,26 @@ function InFlight(props: { readonly view: ConsoleView; readonly instance: string
           </dd>
         </dl>
       </Panel>
+    </>
+  )
+}
+
+/** The panels for profiles and the inspector, as far as a process offers them and the reader may act. */
+function Profiling(props: {
+  readonly view: ConsoleView
+  readonly instance: string
+}): JSX.Element | null {
+  const { view, instance } = props
+  // A busy process falls silent now and then; its panels must keep what they show.
+  const offered = useRef(new Set<string>()).current
+  if (!mayAct()) return null
+  for (const name of ['profile/cpu', 'inspector/open']) {
+    if (findOffers(view, name).some((offer) => offer.instance === instance)) offered.add(name)
+  }
+  return (
+    <>
+      {offered.has('profile/cpu') && <Profile instance={instance} />}
+      {offered.has('inspector/open') && <Inspector instance={instance} />}
     </>
   )
 }

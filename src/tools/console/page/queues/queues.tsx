@@ -8,9 +8,9 @@ import type { ConsoleView } from '../data/view.ts'
 import { useAddressChoice, useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Sparkline } from '../parts/chart.tsx'
-import { TableHead } from '../parts/column-table.tsx'
+import { ColumnTable, TableHead } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
-import { EmptyState, Head } from '../parts/panel.tsx'
+import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import {
   AsOf,
   formatCount,
@@ -22,9 +22,8 @@ import {
 } from '../parts/quantity.tsx'
 import { More, matches, Pick, rowsMax, Search } from '../parts/rows.tsx'
 import { Failure, Status } from '../work/parts.tsx'
-import { lateAfterMs, type Queue, withStored } from './queue-list.ts'
+import { lateAfterMs, type Queue, selectGroups, withStored } from './queue-list.ts'
 import { useStoredQueues } from './stored-queues.ts'
-import { TopicGroups } from './topic-groups.tsx'
 
 export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [filter, setFilter] = useAddressChoice('show', ['all', 'ageing', 'dead'])
@@ -170,5 +169,39 @@ export function Meter(props: { readonly share: number; readonly hot?: boolean })
     <span class={`meter ${props.hot ? 'h' : ''}`} aria-hidden="true">
       <i style={{ width: `${Math.min(100, 100 * props.share)}%` }} />
     </span>
+  )
+}
+
+/** Topics, by consumer group: how far each is behind, and who reads for it. */
+function TopicGroups(props: {
+  readonly view: ConsoleView
+  readonly search: string
+}): JSX.Element | null {
+  const groups = selectGroups(props.view).filter(({ group }) => matches(props.search, group))
+  if (groups.length === 0) return null
+  return (
+    <Panel id="groups" title="Topics, by reading group">
+      <ColumnTable
+        label="Groups, those that age first"
+        rows={groups}
+        keyOf={({ group }) => group}
+        classOf={({ old, ages }) => (old ? 'old' : ages ? 'hot' : '')}
+        columns={[
+          [
+            'topic and group',
+            ({ group, old, atMs }) => (
+              <>
+                {group}
+                <AsOf old={old} atMs={atMs} />
+              </>
+            ),
+          ],
+          ['behind', ({ waiting }) => formatCount(waiting), 'num'],
+          ['oldest unread', ({ oldestMs }) => <Quantity of={timeParts(oldestMs)} />, 'num'],
+          ['reads', ({ perSecond }) => <Quantity of={rateParts(perSecond)} />, 'num w'],
+          ['members', ({ instances }) => instances.join(', '), 'w'],
+        ]}
+      />
+    </Panel>
   )
 }

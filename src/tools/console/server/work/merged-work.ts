@@ -3,19 +3,26 @@
  */
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { commandFailure } from '../../../../core/observability/publications.ts'
+import type { RuleChange, RuleTarget } from '../../../../features/rules/types.ts'
 import type { ActionLog } from '../../work/action-log.ts'
 import { listSelected } from '../../work/batches.ts'
 import type { FormRequest } from '../../work/forms/types.ts'
+import { type HistoryQuery, mergeHistories, type WorkHistory } from '../../work/history.ts'
+import { unreadableList } from '../../work/locks/stored-locks.ts'
+import type { Eviction, LockList, StoredLocks } from '../../work/locks/types.ts'
 import { addResults, noResult, sharesIds } from '../../work/results.ts'
+import type { OperatorRules, UnsetRuleRequest } from '../../work/rules/types.ts'
 import { addReports, type SearchReport } from '../../work/search/report.ts'
 import { workSources } from '../../work/sources.ts'
 import type { ActRequest, FindResult, StoredWork } from '../../work/stored-work.ts'
 import { readEach } from '../../work/stores.ts'
 import type { Selected, WorkActResult, WorkEntry, WorkKind } from '../../work/types.ts'
-import { readMergedHistory } from './merged-history.ts'
-import { createMergedLocks } from './merged-locks.ts'
-import { createMergedRules } from './merged-rules.ts'
-import { createStoreDirectory, type Provider, queryAll } from './store-directory.ts'
+import {
+  createStoreDirectory,
+  type Provider,
+  queryAll,
+  type StoreDirectory,
+} from './store-directory.ts'
 
 /** @param providers returns the ready services in a fixed order, and at least one. */
 export function createMergedWork(providers: () => readonly Provider[]): StoredWork {
@@ -190,4 +197,123 @@ function createMergedLog(providers: () => readonly Provider[]): ActionLog {
 function uniqueBy<Item>(items: readonly Item[], keyOf: (item: Item) => string): Item[] {
   const seen = new Set<string>()
   return items.filter((item) => !seen.has(keyOf(item)) && seen.add(keyOf(item)))
+}
+
+/** The history in the stores of several services. A store that services share counts once. */
+async function readMergedHistory(
+  { distinct, locate }: Pick<StoreDirectory, 'distinct' | 'locate'>,
+  kind: WorkKind,
+  query: HistoryQuery,
+): Promise<WorkHistory[]> {
+  const providers = query.name === undefined ? distinct(kind) : await locate(kind, query.name)
+  const results = await queryAll(providers, async (provider) =>
+    (await provider.work.history(kind, query)).map((history) => ({ lender: provider, history })),
+  )
+  const merged = new Map<string, WorkHistory>()
+  for (const { lender, history } of results.flat()) {
+    const owners: readonly Provider[] =
+      results.length > 1 ? await locate(kind, history.name) : providers
+    if (!owners.includes(lender)) continue
+    const earlier = merged.get(history.name)
+    merged.set(history.name, earlier ? mergeHistories(earlier, history) : history)
+  }
+  return [...merged.values()]
+}
+
+/** Merges the locks of several services, which may share a store or have separate ones. */
+export function createMergedLocks(providers: () => readonly Provider[]): StoredLocks {
+  /** The first service whose store has such a holder, or else the first that can be read. */
+  async function locate({ lease, token }: Eviction) {
+    const results = await Promise.allSettled(
+      providers().map(async ({ work: { locks } }) => ({ locks, lock: await locks.show(lease) })),
+    )
+    const read = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+    const owner = read.find(({ lock }) =>
+      lock.holders.some((holder) => token === undefined || holder.token === token),
+    )
+    const found = owner ?? read[0]
+    if (found === undefined) throw (results[0] as PromiseRejectedResult).reason
+    return found
+  }
+
+  return {
+    async list(query) {
+      const all = await queryAll(providers(), ({ work }) =>
+        work.locks.list(query).catch(unreadableList),
+      )
+      return all.reduce(mergeLists)
+    },
+    show: async (lease) => (await locate({ lease })).lock,
+    evict: async (eviction) => (await locate(Object(eviction))).locks.evict(eviction),
+  }
+}
+
+/** Counts are not added, because services that share a store count the same leases. */
+function mergeLists(a: LockList, b: LockList): LockList {
+  const known = new Set(a.locks.map(({ lease }) => lease))
+  return {
+    locks: [...a.locks, ...b.locks.filter(({ lease }) => !known.has(lease))],
+    more: Math.max(a.more, b.more),
+    hidden: Math.max(a.hidden, b.hidden),
+    lagMs: a.lagMs === undefined || b.lagMs === undefined ? undefined : Math.max(a.lagMs, b.lagMs),
+    failure: a.failure ?? b.failure,
+  }
+}
+
+/** Merges the dynamic rules of several services, which may share a store or have separate ones. */
+function createMergedRules(providers: () => readonly Provider[]): OperatorRules {
+  const readAll = () =>
+    queryAll(providers(), async ({ work: { rules } }) => ({ rules, targets: await rules.list() }))
+
+  /** One service for each store that has the target, or else the one with the most targets, which refuses it. */
+  async function locate(target: string): Promise<readonly OperatorRules[]> {
+    const all = await readAll()
+    const owners = new Map<string, OperatorRules>()
+    for (const { rules, targets } of all) {
+      const found = targets.find((each) => each.target === target)
+      // Services that share a store list the same processes.
+      if (found) owners.set(found.processes.map(({ process }) => process).join(), rules)
+    }
+    if (owners.size > 0) return [...owners.values()]
+    all.sort((a, b) => b.targets.length - a.targets.length)
+    return all.slice(0, 1).map(({ rules }) => rules)
+  }
+
+  /** The page shows the overrides of the first store, so only that one can check what the operator saw. */
+  async function changeAll<Request extends UnsetRuleRequest, Result>(
+    request: Request,
+    change: (rules: OperatorRules, request: Request) => Promise<Result>,
+  ): Promise<Result[]> {
+    const [first, ...others] = await locate(Object(request).target)
+    if (first === undefined) return []
+    const result = await change(first, request)
+    const unchecked = { ...request, seen: undefined }
+    return [result, ...(await Promise.all(others.map((rules) => change(rules, unchecked))))]
+  }
+
+  return {
+    async list() {
+      const merged = new Map<string, RuleTarget>()
+      for (const next of (await readAll()).flatMap(({ targets }) => targets)) {
+        const known = merged.get(next.target)
+        merged.set(next.target, known === undefined ? next : withProcesses(known, next))
+      }
+      return [...merged.values()]
+    },
+    async history() {
+      const all = (await queryAll(providers(), ({ work }) => work.rules.history())).flat()
+      const distinct = new Map(all.map((change) => [JSON.stringify(change), change]))
+      return [...distinct.values()].sort((a, b) => b.atMs - a.atMs)
+    },
+    set: async (request) =>
+      (await changeAll(request, (rules, each) => rules.set(each)))[0] as RuleChange,
+    unset: async (request) =>
+      (await changeAll(request, (rules, each) => rules.unset(each))).includes(true),
+  }
+}
+
+function withProcesses(known: RuleTarget, { processes }: RuleTarget): RuleTarget {
+  const names = new Set(known.processes.map(({ process }) => process))
+  const added = processes.filter(({ process }) => !names.has(process))
+  return { ...known, processes: [...known.processes, ...added] }
 }

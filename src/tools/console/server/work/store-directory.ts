@@ -3,7 +3,7 @@
  * sharing a store when both show the same entry.
  */
 
-import { mergeHealth } from '../../work/health/merge-health.ts'
+import type { Outcomes, WorkHealth } from '../../work/health/types.ts'
 import type { KindNames, StoredWork } from '../../work/stored-work.ts'
 import type { WorkEntry, WorkKind, WorkName } from '../../work/types.ts'
 
@@ -161,5 +161,26 @@ function mergeNames(a: WorkName, b: WorkName): WorkName {
     isPaused: a.isPaused || b.isPaused,
     health: a.health && b.health && mergeHealth(a.health, b.health),
     actions: [...new Set([...a.actions, ...b.actions])],
+  }
+}
+
+/** The health of a name that is in the stores of several services. */
+function mergeHealth(a: WorkHealth, b: WorkHealth): WorkHealth {
+  const isUnserved = ({ ready, workers }: WorkHealth): boolean =>
+    ready > 0 && workers?.concurrency === 0
+  const [worse, better] =
+    (Number(isUnserved(b)) - Number(isUnserved(a)) || b.oldestMs - a.oldestMs) > 0 ? [b, a] : [a, b]
+  const sum = (period: 'recent' | 'earlier'): Outcomes => ({
+    completed: a[period].completed + b[period].completed,
+    failed: a[period].failed + b[period].failed,
+    failedAttempts: a[period].failedAttempts + b[period].failedAttempts,
+  })
+  // The workers of one store do nothing for the backlog of the other.
+  return {
+    ...worse,
+    expired: worse.expired + better.expired,
+    stranded: worse.stranded ?? better.stranded,
+    recent: sum('recent'),
+    earlier: sum('earlier'),
   }
 }

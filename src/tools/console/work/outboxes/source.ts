@@ -13,6 +13,7 @@ import {
   moveRow,
   type OutboxRow,
 } from '../../../../features/messaging/outbox/outbox-table.ts'
+import { findLeasePrefix } from '../../../../features/messaging/outbox/relay-lease.ts'
 import type { StoredMessage } from '../../../../features/messaging/outbox/stored-message.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
 import { emptySource } from '../empty-source.ts'
@@ -24,6 +25,7 @@ import type {
   WorkActResult,
   WorkDetail,
   WorkEntry,
+  WorkFact,
   WorkFilter,
   WorkName,
   WorkPage,
@@ -32,7 +34,6 @@ import type {
   WorkStatus,
 } from '../types.ts'
 import { toWorkValue } from '../values.ts'
-import { trackRelays } from './relays.ts'
 import { countedMax, createOutboxTable, type OutboxTable, type RowFilter } from './rows.ts'
 
 const statuses: readonly WorkStatus[] = [
@@ -231,6 +232,50 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
         list: (query) => list(name, query, action === 'discard'),
         apply,
       })
+    },
+  }
+}
+
+interface Relays {
+  /** Call it before `readFacts`. */
+  names(): Promise<readonly string[]>
+  readFacts(name: string): Promise<readonly WorkFact[]>
+}
+
+/** Listing leases makes the engine scan all lease names. */
+const listEveryMs = 30_000
+const pagesMax = 20
+
+/** The running relays of outboxes, by their leases. They make an outbox without rows visible. */
+function trackRelays(node: HoldfastNode, database: DatabaseStore): Relays {
+  const { clock } = node.runtime
+  const seenNames = new Set<string>()
+  let prefix: string | undefined
+  let listAtMs = 0
+  let after: string | undefined
+
+  async function listLeases(prefix: string): Promise<void> {
+    const inspection = (await findStore(node, 'leases'))?.inspection
+    if (inspection === undefined) return
+    for (let page = 0; page < pagesMax && clock.monotonicMs() >= listAtMs; page += 1) {
+      const { names, next } = await inspection.list(prefix, after === undefined ? {} : { after })
+      for (const name of names) if (seenNames.size < 1_000) seenNames.add(name.slice(prefix.length))
+      after = next
+      if (next === undefined) listAtMs = clock.monotonicMs() + listEveryMs
+    }
+  }
+
+  return {
+    async names() {
+      prefix = await findLeasePrefix(node, database)
+      if (prefix !== undefined) await listLeases(prefix)
+      return [...seenNames]
+    },
+    async readFacts(name) {
+      const leases = await findStore(node, 'leases')
+      if (leases === undefined) return []
+      const holders = prefix === undefined ? [] : await leases.read(prefix + name)
+      return [{ label: 'Relay', text: holders.length > 0 ? 'running' : 'none' }]
     },
   }
 }

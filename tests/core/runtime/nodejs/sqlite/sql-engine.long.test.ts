@@ -15,12 +15,12 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { writeLockHolder } from '../../../../../src/core/runtime/nodejs/sqlite/lock-holder.ts'
 import {
   type NodeSqlEngine,
   sqlEngine,
 } from '../../../../../src/core/runtime/nodejs/sqlite/sql-engine.ts'
 import { loadSqlite } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { writeLockHolder } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-open.ts'
 import type { SqlFile } from '../../../../../src/core/runtime/sql.ts'
 import {
   generator,

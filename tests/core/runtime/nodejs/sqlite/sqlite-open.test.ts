@@ -17,7 +17,6 @@ import {
   mountType,
   networkFileSystem,
 } from '../../../../../src/core/runtime/nodejs/sqlite/file-systems.ts'
-import { parseLockHolder } from '../../../../../src/core/runtime/nodejs/sqlite/lock-holder.ts'
 import {
   type NodeSqlEngine,
   sqlEngine,
@@ -27,6 +26,7 @@ import {
   hasWalResetBug,
   loadSqlite,
 } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { parseLockHolder } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-open.ts'
 import type { SqlFile } from '../../../../../src/core/runtime/sql.ts'
 
 const migrations = ['CREATE TABLE t (k INTEGER PRIMARY KEY, v BLOB)', 'CREATE INDEX tv ON t (v)']

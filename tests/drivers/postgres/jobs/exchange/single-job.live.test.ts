@@ -3,10 +3,10 @@ import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { engineSuiteWith, postgresServer } from '../../../../../src/api/testing/engines.ts'
 import { schemaStatements } from '../../../../../src/core/runtime/migrations/sql-statements.ts'
+import { routineNames } from '../../../../../src/drivers/postgres/connection/statements.ts'
 import { buildExchangeCall, encodeJobs } from '../../../../../src/drivers/postgres/jobs/encoding.ts'
 import { postgresJobSchema } from '../../../../../src/drivers/postgres/jobs/schema.ts'
 import { APPEND, toJobScope } from '../../../../../src/drivers/postgres/jobs/sql.ts'
-import { routineNames } from '../../../../../src/drivers/postgres/server/routine-names.ts'
 import { installed } from '../../store-sql.ts'
 
 const scopeOf = (name) => toJobScope('test', name)

@@ -3,7 +3,7 @@ import { election, lock, readWriteLock, semaphore } from '../../../../../src/api
 import { sleep } from '../../../../../src/core/runtime/sleep.ts'
 import { backgroundLock } from '../../../../../src/features/coordination/lock/lock.ts'
 import { withNode } from '../../../../../src/testing/with-node.ts'
-import { createMergedLocks } from '../../../../../src/tools/console/server/work/merged-locks.ts'
+import { createMergedLocks } from '../../../../../src/tools/console/server/work/merged-work.ts'
 import { handleWorkRequest } from '../../../../../src/tools/console/server/work/work-routes.ts'
 import { createStoredWork } from '../../../../../src/tools/console/work/stored-work.ts'
 
