@@ -14,7 +14,8 @@ export interface TraceContext {
 
 /** Later versions may add parts at the end; version 00 has none, and ff is forbidden. */
 const headerPattern = /^(?!ff|00.{54})[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}(?:-.*)?$/
-const [noTrace, noSpan] = ['0'.repeat(32), '0'.repeat(16)]
+const noTrace = '0'.repeat(32)
+const noSpan = '0'.repeat(16)
 
 /** @returns `undefined` for what the standard says to ignore: the work then begins a trace of its own. */
 export function readTraceparent(header: string | undefined): TraceContext | undefined {

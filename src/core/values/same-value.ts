@@ -24,7 +24,8 @@ export function isSameValue(
       isSameValue(a[key], b[key], seen),
     )
   }
-  const [a, b] = [membersOf(left), membersOf(right)]
+  const a = membersOf(left)
+  const b = membersOf(right)
   return a.length === b.length && a.every((member, index) => isSameValue(member, b[index], seen))
 }
 

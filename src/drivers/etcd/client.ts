@@ -86,10 +86,8 @@ export function createReportingClient(
     outage: outages('the connection to etcd'),
   })
   const { request, close } = cluster
-  const [renewing, watching] = [
-    outages('the renewal of leases in etcd'),
-    outages('a watch in etcd'),
-  ]
+  const renewing = outages('the renewal of leases in etcd')
+  const watching = outages('a watch in etcd')
   let lastRevision = 0n
 
   function toResult(json: object): TransactionAnswer {

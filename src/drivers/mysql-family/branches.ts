@@ -94,7 +94,8 @@ export function mysqlBranches(
         (row) => Number(row.formatID) === format,
       )
       return rows.map((row) => {
-        const [data, length] = [String(row.data), Number(row.gtrid_length)]
+        const data = String(row.data)
+        const length = Number(row.gtrid_length)
         return { key: data.slice(0, length), label: data.slice(length) }
       })
     },

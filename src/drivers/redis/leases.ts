@@ -232,7 +232,8 @@ export function redisLeases(
       requireLeaseName(name)
       requireAttempt(attemptId)
       wakes.forget(attemptId)
-      const [keys, values] = [leaseKeys(name), [attemptId, channel]]
+      const keys = leaseKeys(name)
+      const values = [attemptId, channel]
       await connection
         .script(withdrawLockScript, keys, values)
         .catch(ifShared(() => connection.script(withdrawSharedScript, keys, values)))

@@ -42,7 +42,8 @@ export function vote(
   send: (master: number) => Promise<unknown>,
 ): Promise<Tally> {
   return new Promise((resolve) => {
-    const [yes, no]: [Reply[], Reply[]] = [[], []]
+    const yes: Reply[] = []
+    const no: Reply[] = []
     let unknown = 0
     let unreachable = 0
     let pending = masters

@@ -49,7 +49,8 @@ function gapSource(phrase: string, before: RegExpExecArray, after: RegExpExecArr
 /** @returns `undefined` if the phrase has only symbols. */
 function phraseTest(phrase: string): ((folded: string) => boolean) | undefined {
   const found = [...phrase.matchAll(tokens)]
-  const [first, last] = [found[0], found.at(-1)]
+  const first = found[0]
+  const last = found.at(-1)
   if (first === undefined || last === undefined) return undefined
   const parts = found.map((token, at) => {
     const before = found[at - 1]

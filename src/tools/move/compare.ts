@@ -53,7 +53,8 @@ export async function compareAll(
         }),
       ])
       const endMs = await latestMs()
-      const [expected, actual] = [totalAfter(sourceSums, endMs), totalAfter(targetSums, endMs)]
+      const expected = totalAfter(sourceSums, endMs)
+      const actual = totalAfter(targetSums, endMs)
       if (expected.count === actual.count && expected.digest === actual.digest) continue
       const detail =
         expected.count === actual.count ? 'with other contents' : `and the target ${actual.count}`
@@ -114,7 +115,8 @@ function canonicalText(value: unknown): string {
 
 /** Returns 48 bits from two multiplicative hashes with a final mix. It detects accidental differences, not crafted collisions. */
 function hashText(text: string): number {
-  let [high, low] = [0x811c_9dc5, 0x2545_f491]
+  let high = 0x811c_9dc5
+  let low = 0x2545_f491
   for (let at = 0; at < text.length; at += 1) {
     const unit = text.charCodeAt(at)
     high = Math.imul(high ^ unit, 0x9e37_79b1)

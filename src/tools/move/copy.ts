@@ -24,7 +24,8 @@ export async function copyAll(
   const { from, gap } = options
   for (const kind of kinds) {
     if (from && allKinds.indexOf(kind) < allKinds.indexOf(from.kind)) continue
-    const [reader, writer] = [getCollection(source, kind), getCollection(target, kind)]
+    const reader = getCollection(source, kind)
+    const writer = getCollection(target, kind)
     for (const name of await listNames(source, kind)) {
       const resumeAt = from?.kind === kind && name <= from.name ? from : undefined
       if (resumeAt && (name < resumeAt.name || resumeAt.after === undefined)) continue

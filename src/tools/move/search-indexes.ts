@@ -86,7 +86,8 @@ export async function planSearch(move: Move, isReturn: boolean): Promise<SearchP
   const { namespace, source, target, options } = move
   const moved = await listMovedIndexes(move)
   const existing = await listIndexes(target, namespace)
-  const [replaced, kept]: [string[], string[]] = [[], []]
+  const replaced: string[] = []
+  const kept: string[] = []
   for (const [name, shards] of moved) {
     const newest = await findNewestVersion(target, existing.get(name))
     if (newest === 0) continue

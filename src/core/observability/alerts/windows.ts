@@ -33,7 +33,8 @@ function slidingSum({ runtime }: HoldfastNode, windowMs: number): SlidingSum {
   const filled: { readonly slot: number; sum: number }[] = []
   return {
     add(by) {
-      const [last, slot] = [filled.at(-1), currentSlot()]
+      const last = filled.at(-1)
+      const slot = currentSlot()
       if (last?.slot === slot) last.sum += by
       else filled.push({ slot, sum: by })
       if (filled.length > slots + 1) filled.shift()
@@ -140,7 +141,8 @@ export function burnRate(node: HoldfastNode, options: BurnRateOptions): () => Pr
   const { read, failureShareMax, windowMs } = options
   requireFunction('read of burnRate()', read)
   requireNumber('failureShareMax', failureShareMax, 1e-9, 1)
-  const [totals, failures] = [slidingSum(node, windowMs), slidingSum(node, windowMs)]
+  const totals = slidingSum(node, windowMs)
+  const failures = slidingSum(node, windowMs)
   const share = (back: number): number => failures.sum(back) / (totals.sum(back) || 1)
   let last: RequestCounts | undefined
   return async () => {

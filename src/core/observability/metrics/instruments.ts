@@ -124,7 +124,8 @@ function histogramSamples(
   const metricName = `${name}_bucket`
   let count = 0
   const samples = Array.from(buckets, (inBucket, index): Sample => {
-    const [bound, exemplar] = [bounds[index], exemplars[index]]
+    const bound = bounds[index]
+    const exemplar = exemplars[index]
     if (exemplar !== undefined) exemplar.isScraped = true
     count += inBucket
     return {

@@ -63,7 +63,8 @@ function createLookup(ids: readonly string[]): (id: string) => boolean {
   let sorted: readonly string[] | undefined
   return (id) => {
     sorted ??= ids.toSorted()
-    let [low, high] = [0, sorted.length]
+    let low = 0
+    let high = sorted.length
     while (low < high) {
       const middle = (low + high) >>> 1
       if ((sorted[middle] as string) < id) low = middle + 1

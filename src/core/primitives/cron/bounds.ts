@@ -62,7 +62,8 @@ export function withinBounds(times: DueTimes, bounds: ScheduleBounds): DueTimes 
       return atMs !== undefined && atMs <= endAtMs ? atMs : undefined
     },
     last(afterMs, untilMs) {
-      const [fromMs, toMs] = [Math.max(afterMs, startAtMs - 1), Math.min(untilMs, endAtMs)]
+      const fromMs = Math.max(afterMs, startAtMs - 1)
+      const toMs = Math.min(untilMs, endAtMs)
       return fromMs < toMs ? times.last(fromMs, toMs) : undefined
     },
   }

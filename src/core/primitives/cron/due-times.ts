@@ -45,7 +45,8 @@ export function dueTimes(
       const first = next(afterMs)
       if (first === undefined || first > untilMs) return undefined
       // Binary search: `low` is a due time, and the range has none after `high`.
-      let [low, high] = [first, untilMs]
+      let low = first
+      let high = untilMs
       while (high - low >= stepMs) {
         const middle = Math.floor((low + high) / 2)
         const match = next(middle) ?? Number.POSITIVE_INFINITY

@@ -64,7 +64,8 @@ function createRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRe
   }
 
   function view(): { readonly total: number; readonly held: readonly HeldLeaseView[] } {
-    const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()]
+    const nowMs = clock.monotonicMs()
+    const wallMs = clock.wallMs()
     const held = all().filter((lease) => lease.isHeld())
     const shown = held.slice(0, shownMax)
     return { total: held.length, held: shown.map((lease) => lease.view(nowMs, wallMs)) }

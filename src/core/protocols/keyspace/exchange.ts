@@ -57,7 +57,8 @@ export function createExchange(context: Context, peer: string, rounds: Rounds): 
   let served: Transfer | undefined
 
   function sendSync({ round, pages }: Round, push?: Sync['push']): void {
-    const [header, page] = [replica.header(), pages.length]
+    const header = replica.header()
+    const page = pages.length
     const sync: Sync = { type: 'sync', incarnation, token, round, page, wantsAll, header, push }
     context.sendDurable(peer, sync)
     exchange.dueMs = context.nowMs + retryMs

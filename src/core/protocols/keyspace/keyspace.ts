@@ -98,7 +98,8 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
   function status(): KeyspaceStatus {
     const { vector, collected, term, isReady } = replica.header()
     const tombstones = replica.tombstones.size
-    const [keys, size] = [replica.entries.size - tombstones, replica.size()]
+    const keys = replica.entries.size - tombstones
+    const size = replica.size()
     return { vector, collected, term, isReady, keys, tombstones, size, awaited: peers.awaited() }
   }
 

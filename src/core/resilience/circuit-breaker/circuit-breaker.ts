@@ -171,7 +171,8 @@ class Breaker implements Admission<Permit>, Circuit {
   }
 
   adjust(options: CircuitBreakerOptions): void {
-    const [before, state] = [this.#options, this.#state]
+    const before = this.#options
+    const state = this.#state
     this.#options = options
     this.#readOptions()
     if (state.kind === 'closed') {

@@ -29,7 +29,8 @@ export function loadTimeZone(timeZone: string): TimeZone {
     transition(afterMs, untilMs) {
       const before = offsetMs(afterMs)
       if (offsetMs(untilMs) === before) return undefined
-      let [low, high] = [afterMs, untilMs]
+      let low = afterMs
+      let high = untilMs
       while (high - low > 1_000) {
         const middle = low + Math.floor((high - low) / 2_000) * 1_000
         if (offsetMs(middle) === before) low = middle

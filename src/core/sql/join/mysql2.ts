@@ -92,7 +92,8 @@ function queryIfInTransaction(
 }
 
 /** SERVER_STATUS_IN_TRANS and SERVER_STATUS_AUTOCOMMIT of the protocol. */
-const [inTransaction, autocommit] = [1, 2]
+const inTransaction = 1
+const autocommit = 2
 
 const isAutocommitted = ({ serverStatus = inTransaction }: Mysql2Header): boolean =>
   (serverStatus & (inTransaction | autocommit)) === autocommit

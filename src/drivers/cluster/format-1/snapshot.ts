@@ -83,7 +83,8 @@ export function loadText(state: State, texts: Iterable<string>): void {
     else if (word === 'restoring-text' && state.restoring !== undefined) {
       state.restoring = { ...state.restoring, texts: [...state.restoring.texts, value] }
     } else if (word === 'keyspace') {
-      const [space, own]: [typeof current, typeof spaces] = [keyspace(), []]
+      const space: typeof current = keyspace()
+      const own: typeof spaces = []
       space.writes = value.writes
       state.keyspaces.set(value.name, space)
       loads.push(() => space.records.load({ spaces: own }))

@@ -104,7 +104,8 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
   function getOrCreateSpace(name: string): Space {
     const existing = spaces.get(name)
     if (existing) return existing
-    const [due, forgets] = [createExpiryIndex(), createExpiryIndex()]
+    const due = createExpiryIndex()
+    const forgets = createExpiryIndex()
     const rows = orderedMap(meter, (row: RecordRow) => recordBytes(name, row))
     const created: Space = {
       rows,

@@ -29,7 +29,8 @@ export interface Gateway {
 }
 
 export function gateway(timers: Timers, credentials: Credentials): Gateway {
-  const [json, grpc] = [jsonTransport(), grpcTransport()]
+  const json = jsonTransport()
+  const grpc = grpcTransport()
   const overGrpc = new Set<string>()
   const requireValid = validityCheck()
   const transportTo = ({ origin }: URL): Transport => (overGrpc.has(origin) ? grpc : json)

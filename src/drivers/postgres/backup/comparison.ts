@@ -63,10 +63,13 @@ export function compareChecksums(
   restored: Checksums,
   after: Checksums,
 ): Comparison {
-  const [incomplete, differing]: [string[], string[]] = [[], []]
-  let [tables, rows] = [0, 0]
+  const incomplete: string[] = []
+  const differing: string[] = []
+  let tables = 0
+  let rows = 0
   for (const [name, first] of before) {
-    const [copy, last] = [restored.get(name), after.get(name)]
+    const copy = restored.get(name)
+    const last = after.get(name)
     if (first === undefined || last === undefined) {
       incomplete.push(name)
       continue

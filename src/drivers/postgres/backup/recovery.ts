@@ -59,10 +59,8 @@ export async function recover(
   for await (const chunk of recovery.log) await writeWal(join(data, 'pg_wal'), chunk)
   const target = await findRecoveryTarget(programs, data, recovery)
   const sourceSettings = isKept && (await readSourceSettings(programs, data))
-  const [autoConf, savedAutoConf] = [
-    join(data, 'postgresql.auto.conf'),
-    join(folder, 'altered.conf'),
-  ]
+  const autoConf = join(data, 'postgresql.auto.conf')
+  const savedAutoConf = join(folder, 'altered.conf')
   if (existsSync(autoConf)) await rename(autoConf, savedAutoConf)
   await writeFile(join(data, 'recovery.signal'), '', { mode: fileMode })
   await writeFile(join(folder, 'empty.conf'), '')

@@ -140,7 +140,8 @@ export async function openWalReader(
         round = { end, untilMs: Number(beat?.ms) }
       }
       const { end, untilMs } = round
-      const [file, fileTimeline] = [log.fileAt(next), log.timelineAt(next)]
+      const file = log.fileAt(next)
+      const fileTimeline = log.timelineAt(next)
       const isNewTimeline = fileTimeline !== shippedTimeline
       // Recovery needs the first file of a timeline from its start.
       if (isNewTimeline) next -= next % size

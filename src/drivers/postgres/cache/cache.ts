@@ -124,7 +124,8 @@ export function postgresCache(
   /** Drops and puts are a statement each, and fail separately. */
   async function changeAll(space: string, changes: readonly Change[]) {
     const sorted = changes.toSorted((a, b) => compareText(a.key, b.key))
-    const [drops, puts] = [sorted.filter(({ put }) => !put), sorted.filter(({ put }) => put)]
+    const drops = sorted.filter(({ put }) => !put)
+    const puts = sorted.filter(({ put }) => put)
     const send = (group: readonly Change[], apply: typeof putAll) =>
       group.length === 0
         ? []

@@ -265,7 +265,8 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const canceller = createStatementCanceller(options)
   const inFlight = trackStatements(timers)
   /** The wait queues by priority: overdue, urgent, normal. Each overdue statement has its own list of lanes. */
-  const [overdue, ...queues] = [new Set<Waiter>(), new Set<Waiter>(), new Set<Waiter>()] as const
+  const overdue = new Set<Waiter>()
+  const queues = [new Set<Waiter>(), new Set<Waiter>()] as const
   let progress = 0
 
   /** Statements wait only while the driver's own connections are busy, so a release always calls this again. */

@@ -120,7 +120,8 @@ const wakesWorkers = (kinds: ReadonlySet<JobHint>): boolean =>
 
 async function listJobs(query: Query, scope: string, page: JobPage): Promise<JobListing> {
   const { status, group = null, tags, isNewestFirst, fromMs, toMs, limit } = page
-  const [start, lastMs] = [pageStart(page), isNewestFirst ? fromMs : toMs]
+  const start = pageStart(page)
+  const lastMs = isNewestFirst ? fromMs : toMs
   if (tags === undefined) {
     const values = [
       scope,
@@ -296,10 +297,8 @@ export function postgresJobs(
     lastLocation: () => location,
     *addIn(name, job, waitFor, onWritten) {
       const jobs = [{ name, job }]
-      const [jobsJson, payload] = [
-        encodeJobs(getScope, jobs, true),
-        notifier.toPayload(getScope(name), 'ready'),
-      ]
+      const jobsJson = encodeJobs(getScope, jobs, true)
+      const payload = notifier.toPayload(getScope(name), 'ready')
       const { rows } = yield notifier.sender.isBusy
         ? { text: ADD_IN, values: [jobsJson] }
         : { text: ADD_IN_AND_NOTIFY, values: [jobsJson, payload] }

@@ -62,8 +62,12 @@ export function createJobNotifier(
   const postponed = new Set<string>()
   let unsubscribe: (() => void) | undefined
   const watchers = topicSubscribers(() => {
-    if (watchers.size > 0) unsubscribe ??= subscribe()
-    else [, unsubscribe] = [unsubscribe?.(), undefined]
+    if (watchers.size > 0) {
+      unsubscribe ??= subscribe()
+      return
+    }
+    unsubscribe?.()
+    unsubscribe = undefined
   })
   const subscribe = (): (() => void) =>
     subscribeWithRetry(timers, watchers.notifyAll, (missed) =>

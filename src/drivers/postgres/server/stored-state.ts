@@ -58,7 +58,8 @@ export async function readStoredState(
   namespace: string,
   calls: readonly string[] = [],
 ): Promise<StoredState> {
-  const [tables, functions] = [parseNames(facts.tables), parseNames(facts.functions)]
+  const tables = parseNames(facts.tables)
+  const functions = parseNames(facts.functions)
   const existing = columns.filter(({ table }) => tables.has(table))
   const selected = [...calls, ...existing.map(({ column }) => column)]
   const numbered = postgresStoreSchema.numbered?.filter(({ table }) => tables.has(table)) ?? []

@@ -39,7 +39,8 @@ export function redisEntries(
       return { keys, next: next ?? undefined }
     },
     async byExpiry({ from, before, limit }, budget) {
-      const [start, end] = [utf8SortKey(from), utf8SortKey(before)]
+      const start = utf8SortKey(from)
+      const end = utf8SortKey(before)
       return (await run<string[] | null>(byExpiryScript, space, [budget]))
         ?.map((key) => ({ key, order: utf8SortKey(key) }))
         .filter(({ order }) => order >= start && order < end)

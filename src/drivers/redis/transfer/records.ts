@@ -174,7 +174,8 @@ export function redisRecordItems(
         const reply = space && (await connection.script(additionScript, [stored], []))
         if (!space || !reply) return []
         const [result, expiresAtMs] = reply as [string, number]
-        const [key, id] = [rest.slice(0, Number(length)), rest.slice(Number(length) + 1)]
+        const key = rest.slice(0, Number(length))
+        const id = rest.slice(Number(length) + 1)
         return [{ digest: additionDigest(namespace, space, key, id), answer: result, expiresAtMs }]
       })
       return { items: (await Promise.all(requests)).flat(), next }

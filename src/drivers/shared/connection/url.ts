@@ -73,7 +73,8 @@ export function parseConnectionUrl(input: string, rules: UrlRules): ConnectionUr
   const at = authority.lastIndexOf('@')
   const [, rawUser, rawPassword] =
     /^([^:]*)(?::(.*))?$/s.exec(authority.slice(0, Math.max(0, at))) ?? []
-  const [user, password] = [percentDecode(rawUser), percentDecode(rawPassword)]
+  const user = percentDecode(rawUser)
+  const password = percentDecode(rawPassword)
   const hostList = authority.slice(at + 1)
   const hosts = parseHosts(hostList, rules, refuse)
   if (rules.path?.test(path) === false) refuse('has an unexpected path')

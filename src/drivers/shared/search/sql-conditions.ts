@@ -82,7 +82,8 @@ export function orderSql(
   if (after === undefined) return { orderBy, isAfter: 'true' }
   const isAfter = sort.reduceRight(
     (later, { isDescending }, at) => {
-      const [column, value] = [`sort${at}`, after.sortValues?.[at] ?? null]
+      const column = `sort${at}`
+      const value = after.sortValues?.[at] ?? null
       if (value === null) return `(${column} IS NULL AND ${later})`
       const bound = bind(value)
       return `(${column} IS NULL OR ${column} ${isDescending ? '<' : '>'} ${bound} OR (${column} = ${bound} AND ${later}))`

@@ -28,7 +28,8 @@ export function postgresJournalValues(
       const values = [current ?? null, last.key, last.key, last.position]
       const { rows } = await database.run({ text: page, values })
       for (const row of rows) {
-        const [key, position] = [String(row.key), Number(row.position ?? 0)]
+        const key = String(row.key)
+        const position = Number(row.position ?? 0)
         last = { key, position }
         const place = position === 0 ? undefined : placeOf(String(row.scope), String(row.id))
         if (place === undefined) continue

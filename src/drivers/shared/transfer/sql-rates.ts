@@ -13,7 +13,8 @@ const postgresSlackMs = 1_000
 
 export function sqlRates(store: SqlStore): RateTransfer {
   const { dialect, namespace } = store
-  const [isSqlite, isPostgres] = [dialect === 'sqlite', dialect === 'postgres']
+  const isSqlite = dialect === 'sqlite'
+  const isPostgres = dialect === 'postgres'
   const [key, previous] = dialect === 'mysql' ? ['name', 'earlier'] : ['key', 'previous']
   const ends = isPostgres ? 'ends' : 'ends_ms'
   const prefix = isSqlite ? '' : scopeOf(namespace, '')
@@ -59,8 +60,11 @@ export function sqlRates(store: SqlStore): RateTransfer {
 }
 
 function toItem(key: string, row: Row, slackMs: number): RateItem {
-  const [atMs, used, previous] = [Number(row.at_ms), Number(row.used), Number(row.earlier)]
-  const [everyMs, expiresAtMs] = [Number(row.every_ms), Number(row.end_ms)]
+  const atMs = Number(row.at_ms)
+  const used = Number(row.used)
+  const previous = Number(row.earlier)
+  const everyMs = Number(row.every_ms)
+  const expiresAtMs = Number(row.end_ms)
   const extraMs = expiresAtMs - atMs - 2 * everyMs
   const isWindow = used < everyMs || previous > 0 || (extraMs >= 0 && extraMs <= slackMs)
   const kind = reservedKindOf(key) ?? (isWindow ? 'window' : 'bucket')

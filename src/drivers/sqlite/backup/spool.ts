@@ -26,7 +26,8 @@ const filesMax = 512
 export function createSpool(folder: string): Spool {
   const files: { file: number; length: number; untilMs: number }[] = []
   const records: Buffer[] = []
-  let [length, untilMs] = [0, 0]
+  let length = 0
+  let untilMs = 0
 
   function takeFromMemory(): Buffer {
     length = 0

@@ -33,7 +33,8 @@ export function createWalFollower(
   connect: () => SyncDatabase,
   write: (record: PageRecord) => void,
 ): WalFollower {
-  let [reader, spare] = [connect(), connect()]
+  let reader = connect()
+  let spare = connect()
   const writer = connect()
   writer.exec('PRAGMA busy_timeout = 0')
   const beginReading = 'BEGIN; PRAGMA schema_version'
@@ -41,7 +42,9 @@ export function createWalFollower(
   const pageBytes = Number(reader.prepare('PRAGMA page_size').run([]).rows[0]?.page_size)
   const files = openWalFiles(path, pageBytes)
   let { salt, checkpointed: copied } = readIndex()
-  let [afterMs, seenMs, lastCheckpoint] = [0, 0, 0]
+  let afterMs = 0
+  let seenMs = 0
+  let lastCheckpoint = 0
   let logState = ''
   /** The state of the log just before the reader began. */
   let readerState = ''
@@ -60,7 +63,11 @@ export function createWalFollower(
     const beforeMs = Date.now()
     const { frames, checkpointed, databasePages, salt: currentSalt } = readIndex()
     seenMs = Math.max(seenMs, Date.now())
-    if (currentSalt !== salt) [salt, copied, lastCheckpoint] = [currentSalt, 0, 0]
+    if (currentSalt !== salt) {
+      salt = currentSalt
+      copied = 0
+      lastCheckpoint = 0
+    }
     logState = `${salt}/${frames}/${checkpointed === frames}`
     while (copied < frames) {
       const count = Math.min(frames - copied, recordBytesMax / pageBytes)

@@ -65,7 +65,10 @@ const dropped = [
 ]
 
 /** The states of a message in 0.1. */
-const [queued, leased, blocked, dead] = [0, 1, 2, 3]
+const queued = 0
+const leased = 1
+const blocked = 2
+const dead = 3
 
 /** Messages that have a key and wait behind another one, with a delay of their own. */
 export const delayedFollowerCount: string = `

@@ -154,9 +154,12 @@ function withSavedRow(limit: RateAsk, row: SqlResult['rows'][number]): RateState
 
 /** Earlier releases could give a bucket the lifetime of a window. Its own rule still recognizes it. */
 function toRateState(limit: RateAsk, row: SqlResult['rows'][number]): RateState {
-  const [nowMs, atMs, endsMs] = [Number(row.now_ms), Number(row.at_ms), Number(row.ends_ms)]
+  const nowMs = Number(row.now_ms)
+  const atMs = Number(row.at_ms)
+  const endsMs = Number(row.ends_ms)
   if (endsMs <= nowMs) return stateAt(nowMs, limit, undefined)
-  const [used, unitMs] = [Number(row.used), Number(row.every_ms)]
+  const used = Number(row.used)
+  const unitMs = Number(row.every_ms)
   const isOwnBucket =
     limit.algorithm === 'bucket' &&
     unitMs === limit.everyMs &&

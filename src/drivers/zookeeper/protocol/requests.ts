@@ -111,7 +111,8 @@ export function writeChange(writer: JuteWriter, change: Change, access: Acl): Ju
 }
 
 export function readStat(reader: JuteReader): Stat {
-  const [created, modified] = [reader.long(), reader.long()]
+  const created = reader.long()
+  const modified = reader.long()
   const createdMs = Number(reader.long())
   reader.long() // when it was written
   const version = reader.int()

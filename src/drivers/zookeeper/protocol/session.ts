@@ -79,7 +79,10 @@ const connectWithinMs = 4_000
 /** A read that ends every connection must not be repeated for ever. */
 const sendsMax = 5
 const retry = { baseMs: 50, capMs: 500, jitter: 'equal' } as const
-const [pingXid, loginXid, watchesXid, eventXid] = [-2, -4, -8, -1]
+const pingXid = -2
+const loginXid = -4
+const watchesXid = -8
+const eventXid = -1
 
 export class ZookeeperSession {
   readonly watches: Watches = watchTable()

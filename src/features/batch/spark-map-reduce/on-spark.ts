@@ -145,7 +145,8 @@ async function toMapInput(split: TaskInput, attempt: Attempt): Promise<MapInput>
 /** Executors use the module's exports, so an option that differs from its export would give another answer than locally. */
 function requireExports(url: string, exported: Record<string, unknown>, options: Options): void {
   for (const name of ['reduce', ...optionalExports] as const) {
-    const [option, actual] = [options[name], exported[name]]
+    const option = options[name]
+    const actual = exported[name]
     if (option === undefined || option === actual) continue
     // A module can be loaded twice, as CommonJS and as an ES module. Objects cannot be compared then.
     if (typeof option === 'function' ? `${option}` === `${actual}` : actual !== undefined) continue

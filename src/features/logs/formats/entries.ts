@@ -75,7 +75,8 @@ export function lineReader(encoding: Encoding): LineReader {
 
 function narrowEnds(bytes: Uint8Array): number[] {
   const ends = []
-  let [feed, carriage] = [bytes.indexOf(10), bytes.indexOf(13)]
+  let feed = bytes.indexOf(10)
+  let carriage = bytes.indexOf(13)
   while (feed >= 0 || carriage >= 0) {
     const isAlone = carriage >= 0 && (feed < 0 || carriage < feed - 1)
     const end = (isAlone ? carriage : feed) + 1

@@ -55,7 +55,8 @@ const thrown =
 
 /** Whether a level's name stands here as a level, and not as a word of the message. */
 function isMarked(head: string, name: string, at: number): boolean {
-  const [before = ' ', after = ' '] = [head[at - 1], head[at + name.length]]
+  const before = head[at - 1] ?? ' '
+  const after = head[at + name.length] ?? ' '
   if (/^(http|default)$/i.test(name) || !/[\s[(<|.:="]/.test(before)) return false
   // Celery has the process after the level, and structlog pads it.
   if (after === '/' && name === name.toUpperCase()) return /\d: $/.test(head.slice(0, at))

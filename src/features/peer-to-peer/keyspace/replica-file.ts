@@ -101,7 +101,8 @@ async function openFile(
     for (let after: SqlValue | undefined = ''; after !== undefined; ) {
       const rows = await queryRows('read', statement(sql, shard, after))
       for (const row of rows) {
-        const [key, text] = [JSON.parse(String(row.key)) as string, String(row.versions)]
+        const key = JSON.parse(String(row.key)) as string
+        const text = String(row.versions)
         const entry: Entry = [key, JSON.parse(encryption.decrypt(text, [...names, key]))]
         entries.push(entry)
         if (!encryption.isCurrent(text)) outdated.push(entry)

@@ -46,11 +46,9 @@ export async function afterRestore(
   const skip = resolveSkip(options)
   const store = async <Name extends Port>(port: Name): Promise<Stores[Name] | undefined> =>
     node.hasEngine(port) ? node.port(port) : node.sharedPort?.(port)
-  const [records, logs, database] = [
-    await store('records'),
-    await store('logs'),
-    await store('database'),
-  ]
+  const records = await store('records')
+  const logs = await store('logs')
+  const database = await store('database')
   if (records && skip > 0) await skipSequences(records, skip)
   await logs?.advancePositions?.()
   if (database === undefined) return

@@ -101,7 +101,8 @@ export async function requireOwner(
 
 /** After a failover that has lost commits, `from` still has an address that it had before. */
 async function isElsewhere({ engine }: ArchiveContext, newest: NewestGeneration): Promise<boolean> {
-  const [recorded, own] = [newest.manifest?.addresses ?? [], (await engine.addresses?.()) ?? []]
+  const recorded = newest.manifest?.addresses ?? []
+  const own = (await engine.addresses?.()) ?? []
   return recorded.length > 0 && own.length > 0 && !own.some((one) => recorded.includes(one))
 }
 

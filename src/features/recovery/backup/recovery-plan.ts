@@ -43,7 +43,8 @@ export async function planRecovery(
   const index = all.findLastIndex(
     ({ number, sinceMs }) => number < before && sinceMs <= (targetMs ?? Infinity),
   )
-  const [generation, next] = [all[index], all[index + 1]]
+  const generation = all[index]
+  const next = all[index + 1]
   /** Find a later generation that would have been chosen if its manifest existed. */
   const lost = listed.find(
     (entry) =>
@@ -110,7 +111,8 @@ export async function planRecovery(
   }
 
   const { head } = await archive.read<Manifest>(manifestName(generation)).catch(throwAsGap)
-  const [base, log] = [readPieces(baseName, head.pieces), readPieces(logName, Infinity)]
+  const base = readPieces(baseName, head.pieces)
+  const log = readPieces(logName, Infinity)
   // The latest moment is unknown if the last piece is damaged. Reading up to it names the gap.
   if (atMs === Infinity) for await (const _ of log);
   return { generation: number, engine: head.engine, facts: head.facts, base, log, atMs, signal }
@@ -123,7 +125,8 @@ function gapError(
   cause: CorruptDataError,
   generation?: number,
 ): Error {
-  const [after, before] = [formatTime(afterMs), next && formatTime(next.sinceMs)]
+  const after = formatTime(afterMs)
+  const before = next && formatTime(next.sinceMs)
   return new CorruptDataError(
     `the backup has a gap after ${after}${before ? ` and before ${before}` : ''}: ${cause.message}`,
     { details: { ...cause.details, after, before, ...(generation && { generation }) } },

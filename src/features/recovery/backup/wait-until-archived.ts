@@ -54,18 +54,24 @@ async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Pro
   const { clock, timers } = node.runtime
   // The database's clock may be ahead, so a round that is already archived must not count.
   let afterMs = Math.max(clock.wallMs(), await backup.latestMs())
-  let [rounds, grownMs] = [0, clock.monotonicMs()]
+  let rounds = 0
+  let grownMs = clock.monotonicMs()
   /** An address may lead to the former primary for a moment after a failover. */
   const stalledMs = Math.max(3 * settings.logEveryMs, 3_000)
   let checkedMs = grownMs
   for (let mismatches = 0; ; ) {
     const latestMs = await backup.latestMs()
-    if (latestMs > afterMs) [afterMs, rounds, grownMs] = [latestMs, rounds + 1, clock.monotonicMs()]
+    if (latestMs > afterMs) {
+      afterMs = latestMs
+      rounds += 1
+      grownMs = clock.monotonicMs()
+    }
     // The first round that ends after the call may have begun before it.
     if (rounds === 2) {
       // The archiver may be of a release that does not check this.
       await engine.requirePrimary?.()
-      const [newest, source] = [await readNewest(backup), await engine.identify()]
+      const newest = await readNewest(backup)
+      const source = await engine.identify()
       if (newest && (await isLogSource(backup, newest, source))) {
         const damage = await findDamage(backup, newest)
         if (damage && quietMs < Infinity) throw damage

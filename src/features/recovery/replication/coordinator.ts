@@ -113,7 +113,8 @@ function createRepairer(
   }
 
   function hasStalled({ name, promisedTerm, position }: ServerStatus): boolean {
-    const [state, nowMs] = [`${promisedTerm} ${position}`, node.runtime.clock.monotonicMs()]
+    const state = `${promisedTerm} ${position}`
+    const nowMs = node.runtime.clock.monotonicMs()
     const previous = joining.get(name)
     if (previous?.state === state) return nowMs - previous.sinceMs >= stalledMs
     joining.set(name, { state, sinceMs: nowMs })
@@ -154,7 +155,8 @@ function createRejoiner(
   const dueMs = new Map<string, { readonly term: number; readonly atMs: number }>()
 
   return (server, primary) => {
-    const [term, due] = [primary.logTerm, dueMs.get(server)]
+    const term = primary.logTerm
+    const due = dueMs.get(server)
     const isWaiting = due?.term === term && runtime.clock.monotonicMs() < due.atMs
     const { rejoin } = group
     if (rejoin === undefined || isWaiting || due?.atMs === Number.POSITIVE_INFINITY) return

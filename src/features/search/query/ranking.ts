@@ -38,7 +38,8 @@ export type Place = Pick<ShardHit, 'id' | 'score' | 'sortValues'>
 /** The order of the port's hits. */
 export function compareHits(sort: readonly SortKey[], one: Place, other: Place): number {
   for (const [at, { isDescending }] of sort.entries()) {
-    const [mine, theirs] = [one.sortValues?.[at] ?? null, other.sortValues?.[at] ?? null]
+    const mine = one.sortValues?.[at] ?? null
+    const theirs = other.sortValues?.[at] ?? null
     if (mine === theirs) continue
     if (mine === null || theirs === null) return mine === null ? 1 : -1
     return compareValues(mine, theirs) * (isDescending ? -1 : 1)

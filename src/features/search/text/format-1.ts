@@ -19,7 +19,8 @@ function tokenizeWith(text: string, spell: (written: string) => string): string[
 
 export function createFormat1(speller: Speller): TextAnalysis {
   const { language } = speller
-  const [firstOf, secondOf] = [cached(speller.first), cached(speller.second)]
+  const firstOf = cached(speller.first)
+  const secondOf = cached(speller.second)
   function spell(text: string): Spellings {
     const second = language === undefined ? tokenize(text) : tokenizeWith(text, secondOf)
     const isPlain = language !== 'turkish' && isAscii(text)

@@ -28,7 +28,8 @@ const termsMax = 320
 
 export function parseQuery(speller: Speller, text: string, options: ParseOptions): ParsedText {
   const typed = new Map<string, TypedWord>()
-  let [count, termCount] = [0, 0]
+  let count = 0
+  let termCount = 0
   const [openEnd, wildcard] = endsInsideNumber(text)
     ? [text.length - 1, `${separatorMark}*`]
     : [text.length, '*']

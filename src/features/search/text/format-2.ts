@@ -36,7 +36,8 @@ interface SpelledText extends SpelledCompound {
 
 /** Returns the word's first spelling, and then the others under which it is stored. */
 function storedWords(speller: Speller, written: string): string[] {
-  const [first, folded] = [speller.first(written), speller.folded(written)]
+  const first = speller.first(written)
+  const folded = speller.folded(written)
   if (first === folded && written === folded) return [first]
   const stems = distinct([first, speller.second(written)])
   const isFound = (start: string): boolean =>
@@ -73,7 +74,9 @@ export function createFormat2(speller: Speller): TextAnalysis {
   const characterOf = cached(speller.folded)
 
   function spell(text: string): SpelledText {
-    const [first, further, pairs]: [string[], string[], string[]] = [[], [], []]
+    const first: string[] = []
+    const further: string[] = []
+    const pairs: string[] = []
     let second: string[] | undefined
     eachUnit(text, (written, _, isCjk) => {
       if (isCjk) {
@@ -145,7 +148,8 @@ function locate(
   function markCompound(compound: string, offset: number): void {
     const split = splitCompound(compound, offset)
     for (const form of [...split.flat().map((atom) => [atom]), ...joinedForms(compound, split)]) {
-      const [head, last] = [form[0], form.at(-1)]
+      const head = form[0]
+      const last = form.at(-1)
       if (head && last && storedWords(speller, joinAtoms(form)).some(isWanted))
         spans.push([head.start, last.start + last.written.length])
     }

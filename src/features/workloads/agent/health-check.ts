@@ -52,7 +52,8 @@ export function startHealthChecks(
 
   async function probe({ path, everyMs, startMs }: Required<HealthCheck>): Promise<void> {
     const sentMs = uptimeMs()
-    const [address, timeoutMs] = ['127.0.0.1', Math.min(everyMs, 600_000)]
+    const address = '127.0.0.1'
+    const timeoutMs = Math.min(everyMs, 600_000)
     const url = `http://${address}:${port}${path}`
     const response = await network
       .request({ method: 'GET', url, address, headers: {}, timeoutMs, signal })
@@ -77,7 +78,8 @@ export function startHealthChecks(
   })
 
   return () => {
-    const [usage, atMs] = [child.usage(), Math.round(uptimeMs())]
+    const usage = child.usage()
+    const atMs = Math.round(uptimeMs())
     // CPU time during startup does not reflect the load.
     if (usage === undefined || state === 'starting') sample = undefined
     else if (sample === undefined) sample = { atMs, cpuMs: usage.cpuMs }

@@ -80,10 +80,8 @@ export function createReplicaHistory(
     }
     if (state !== 'ready')
       return { isUnhealthy: state !== 'starting' || restarts > 0, ...overLimit }
-    const [fullInMs, lateInMs] = [
-      current.memory(nowMs, memoryMb),
-      current.latency(nowMs, latencyMs),
-    ]
+    const fullInMs = current.memory(nowMs, memoryMb)
+    const lateInMs = current.latency(nowMs, latencyMs)
     const isUnsteady =
       restartTimes.length > 1 || (restarts > 0 && uptimeMs < restartLimits.steadyMs)
     // A leak affects all replicas, but replacing them helps. If all become slow, the cause is external.

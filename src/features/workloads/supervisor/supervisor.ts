@@ -137,7 +137,8 @@ function createReconciler(
 
   function diagnoseReplicas(plan: Plan, reports: readonly AgedReport[]): DiagnosedReplica[] {
     const fresh = reports.filter(({ isStale }) => !isStale)
-    const [reported, agents] = [replicasById(fresh), new Set(fresh.map(({ value }) => value.name))]
+    const reported = replicasById(fresh)
+    const agents = new Set(fresh.map(({ value }) => value.name))
     const before = histories
     histories = new Map()
     const supervised = plan.copies.filter(
@@ -163,7 +164,9 @@ function createReconciler(
     if (remedies.length === 0 || !lease.isHeld()) return
     if (!(await records.put(planAddress, stored, applyRemedies(stored.value, remedies)))) return
     for (const { event, copy, report, fault } of remedies) {
-      const [name, reason, restarts] = [copy.workload, fault?.reason ?? '', report?.restarts ?? 0]
+      const name = copy.workload
+      const reason = fault?.reason ?? ''
+      const restarts = report?.restarts ?? 0
       node.observer.event(event, { name, copy: copy.id, agent: copy.agent, reason })
       if (event === 'workloadQuarantined') node.emit(event, { name, restarts })
       if (event === 'failurePredicted') node.emit(event, { process: copy.id, reason })

@@ -183,7 +183,8 @@ export function createReportReader(
   let firstSeen = new Map<string, number>()
   return async () => {
     const reports = await records.list('workload-agent')
-    const [before, nowMs] = [firstSeen, clock.monotonicMs()]
+    const before = firstSeen
+    const nowMs = clock.monotonicMs()
     firstSeen = new Map()
     return reports.map(({ value, version }) => {
       const key = `${value.term}/${version}`

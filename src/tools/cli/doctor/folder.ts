@@ -46,7 +46,8 @@ const spaceMinBytes = 1e9
 
 export function checkSpace(folder: string): Finding {
   const { bavail, bsize } = statfsSync(folder)
-  const [subject, text] = ['space', `${formatSize(bavail * bsize)} free`]
+  const subject = 'space'
+  const text = `${formatSize(bavail * bsize)} free`
   if (bavail * bsize >= spaceMinBytes) return { verdict: 'good', subject, text }
   return {
     verdict: 'doubtful',

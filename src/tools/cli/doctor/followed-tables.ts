@@ -29,7 +29,8 @@ export async function checkFollowedTables(
   const findings: Finding[] = []
   for (const { definition } of await queries.read('SELECT definition FROM holdfast_change_feed')) {
     const feed = JSON.parse(textOf(definition)) as Feed
-    const [name, table] = [`${feed.namespace}/${feed.name}`, tableOf(queries.dialect, feed)]
+    const name = `${feed.namespace}/${feed.name}`
+    const table = tableOf(queries.dialect, feed)
     const isFollowed = !unfollowed.some((one) => one.name === name && one.table === table)
     const found = await inspect(queries, feed)
     if (found !== undefined && found.missingColumns.length > 0)

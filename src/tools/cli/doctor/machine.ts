@@ -49,7 +49,8 @@ export function checkSqlite(load: () => SqliteLibrary = loadSqlite): Finding {
 export function checkOpenFiles(): readonly Finding[] {
   if (process.platform === 'win32') return []
   const limit = execFileSync('/bin/sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }).trim()
-  const [subject, text] = ['open files', `up to ${limit} open files and connections`]
+  const subject = 'open files'
+  const text = `up to ${limit} open files and connections`
   if (limit === 'unlimited' || Number(limit) >= 4_096) return [{ verdict: 'good', subject, text }]
   return [{ verdict: 'doubtful', subject, text, remedy: 'raise the limit: ulimit -n 65536' }]
 }
@@ -60,7 +61,9 @@ const stepMaxMs = 20
 /** Detects jumps of the wall clock, which affect schedules but not leases. */
 export async function checkClock(): Promise<Finding> {
   const offsetMs = (): number => Date.now() - performance.now()
-  const [subject, startedMs, initialMs] = ['clock', performance.now(), offsetMs()]
+  const subject = 'clock'
+  const startedMs = performance.now()
+  const initialMs = offsetMs()
   let worstMs = 0
   while (performance.now() - startedMs < watchMs) {
     await delay(10)

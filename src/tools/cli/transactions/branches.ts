@@ -109,11 +109,9 @@ export async function listBranches(
       if (caller !== undefined && caller.status !== 'settled') continue
       const decision = caller?.outcome?.status
       count += 1
-      const [branch, ageMs, isRemote] = [
-        formatBranch(id),
-        await ageOf(driver, id),
-        !parseBranch(id),
-      ]
+      const branch = formatBranch(id)
+      const ageMs = await ageOf(driver, id)
+      const isRemote = !parseBranch(id)
       const age = ageMs === undefined ? 'unknown' : `${Math.round(ageMs / 1_000)} s`
       const hint = decision ? `its decision is ${decision}` : 'its record is in the calling service'
       const note = isRemote ? `  ${hint}` : ''

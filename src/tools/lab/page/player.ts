@@ -89,7 +89,8 @@ export class Player {
   /** Moves to the previous or next event. */
   step(direction: 'back' | 'on'): void {
     this.#enqueue(async () => {
-      const [world, nowMs] = [this.world, this.#nowMs]
+      const world = this.world
+      const nowMs = this.#nowMs
       this.mode.value = 'stopped'
       if (direction === 'back') return this.#show(world, world.sceneAt(Math.max(0, nowMs - 1)).atMs)
       await world.runTo(nowMs + 500, ({ atMs }) => atMs > nowMs)
@@ -173,7 +174,8 @@ export class Player {
 
   /** Returns a world whose current time is the playhead, forking if that is in the past. */
   async #forkAtHead(): Promise<World> {
-    const [world, nowMs] = [this.world, this.#nowMs]
+    const world = this.world
+    const nowMs = this.#nowMs
     if (world.actions.some(({ atMs }) => atMs > nowMs)) {
       this.#offerUndo([
         `What you did after ${nowMs} ms is gone.`,

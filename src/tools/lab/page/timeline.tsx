@@ -183,7 +183,8 @@ function laneSegment(
 
 function messageLine({ laneOf, xOf }: Viewport, flight: Flight): JSX.Element {
   const { sentMs, dueMs, lostMs } = flight
-  const [source, target] = [laneOf(flight.from), laneOf(flight.to)]
+  const source = laneOf(flight.from)
+  const target = laneOf(flight.to)
   // A message that a cut has stopped ends beside its sender's lane, and not on the lane of a bystander.
   const share = (lostMs ?? dueMs) < dueMs ? 15 / Math.abs(target - source) : 1
   const end: Point = [xOf(sentMs + (dueMs - sentMs) * share), source + (target - source) * share]

@@ -81,7 +81,8 @@ export function countUntil<Item>(
   atMs: number,
   timeOf: (item: Item) => number,
 ): number {
-  let [low, high] = [0, items.length]
+  let low = 0
+  let high = items.length
   while (low < high) {
     const middle = (low + high) >> 1
     if (timeOf(items[middle] as Item) <= atMs) low = middle + 1

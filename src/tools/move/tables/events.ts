@@ -60,7 +60,8 @@ export const shift = (position: number, offset: number): number =>
   position === 0 ? 0 : position + offset
 
 async function findOffset({ namespace, from, to }: Databases, path: string): Promise<number> {
-  const [first, copied] = [await readEnd(from, path, 'ASC'), await readEnd(to, path, 'ASC')]
+  const first = await readEnd(from, path, 'ASC')
+  const copied = await readEnd(to, path, 'ASC')
   if (first === undefined) return 0
   if (copied !== undefined) return copied.position - first.position
   if (to.dialect !== 'sqlite') return 0

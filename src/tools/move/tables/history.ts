@@ -63,7 +63,8 @@ export async function relate(
   path: string,
 ): Promise<'empty' | 'equal' | 'ahead' | 'other'> {
   if (!(await hasTable(to, `holdfast_${history.tables[0]}`))) return 'empty'
-  const [ours, theirs] = [await history.last(from, path), await history.last(to, path)]
+  const ours = await history.last(from, path)
+  const theirs = await history.last(to, path)
   if (theirs === undefined) return 'empty'
   if (isSame(ours, theirs)) return 'equal'
   return !ours || (await history.includes(to, path, ours)) ? 'ahead' : 'other'

@@ -118,7 +118,8 @@ export async function copyProjection(
     await insert('holdfast_projection_source', { generation, aggregate, ...cursor })
   for (const row of await readRows(from, 'source', path)) {
     if (Number(row.generation) !== dormant) continue
-    const [aggregate, id] = [textOf(row.aggregate), textOf(row.id)]
+    const aggregate = textOf(row.aggregate)
+    const id = textOf(row.id)
     const position = shifted(aggregate, Number(row.position))
     await insert('holdfast_projection_source', { generation: dormant, aggregate, position, id })
   }

@@ -23,7 +23,8 @@ import {
 import { copyProjection, listProjections, type Offsets, shiftProjections } from './projections.ts'
 
 export function databasesOf({ namespace, source, target, options }: Move): Databases | undefined {
-  const [from, to] = [source.database, target.database]
+  const from = source.database
+  const to = target.database
   return from && to && options.ports === undefined ? { namespace, from, to } : undefined
 }
 

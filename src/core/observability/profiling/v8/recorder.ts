@@ -33,7 +33,8 @@ export async function record(
   recording.add(kind)
   try {
     const stop = await (kind === 'cpu' ? startCpu : startHeap)(session)
-    const [startedAtMs, beganMs] = [clock.wallMs(), clock.monotonicMs()]
+    const startedAtMs = clock.wallMs()
+    const beganMs = clock.monotonicMs()
     await sleep(timers, forMs, { signal: anySignal([signal, node.signal]) })
     const durationMs = clock.monotonicMs() - beganMs
     return { kind, startedAtMs, durationMs, frames: pruneFrames(await stop(), framesMax) }

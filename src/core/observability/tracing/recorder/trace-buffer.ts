@@ -37,7 +37,9 @@ export interface TraceBuffer {
 export function traceBuffer(tracesMax: number, slowMs: number): TraceBuffer {
   const traces = new Map<string, BufferedTrace>()
   const createRing = (bit: number): Ring => ({ bit, traces: [], next: 0 })
-  const [recent, slow, failed] = [createRing(1), createRing(2), createRing(4)]
+  const recent = createRing(1)
+  const slow = createRing(2)
+  const failed = createRing(4)
   /** When it is full, the oldest stay: they are the ones that hang. */
   const running = new Set<BufferedTrace>()
 

@@ -39,7 +39,8 @@ export function createBootstrap(context: MemberContext, hooks: BootstrapHooks): 
   const { electionMs, heartbeatMs } = state.settings
   // Without a directory, later members are discovered only when they connect, which they try several times in this period.
   const listenMs = directory ? 0 : Math.max(300, Math.min(2 * electionMs, 2_000))
-  const [callers, accepted] = [new Set<MemberId>(), new Set<MemberId>()]
+  const callers = new Set<MemberId>()
+  const accepted = new Set<MemberId>()
   const task = `the first election of Raft member "${self.id}"`
   const outage = trackOutage(context, { task, fields: { id: self.id } })
   const beganMs = clock.monotonicMs()

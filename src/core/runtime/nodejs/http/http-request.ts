@@ -27,7 +27,8 @@ function keepAsAllowed(response: http.IncomingMessage): void {
 
 /** @param onSocket gets each socket, so that it can be closed with the runtime. */
 export function httpClient(onSocket: (socket: Socket) => void): Network['request'] {
-  const [plain, secure] = [new http.Agent(pooling), new https.Agent(pooling)]
+  const plain = new http.Agent(pooling)
+  const secure = new https.Agent(pooling)
   return (request) =>
     httpRequest(request, request.url.startsWith('https:') ? secure : plain, onSocket)
 }

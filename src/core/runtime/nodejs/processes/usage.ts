@@ -11,7 +11,8 @@ const processesMax = 100
 
 export function readUsage(root: number): Usage | undefined {
   const pids = [String(root)]
-  let [cpuMs, memoryMb] = [0, 0]
+  let cpuMs = 0
+  let memoryMb = 0
   for (const pid of pids) {
     const stat = readProc(`${pid}/stat`)
     if (stat === '' && pids.length === 1) return undefined

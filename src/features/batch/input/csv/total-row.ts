@@ -117,7 +117,8 @@ function toColumn(cells: Cells): Column {
     if (plain.includes(undefined)) return []
     const numbers = plain.map(Number)
     const sum = numbers.reduce((all, number) => all + number, 0)
-    const [min, max] = [Math.min(...numbers), Math.max(...numbers)]
+    const min = Math.min(...numbers)
+    const max = Math.max(...numbers)
     return [{ decimal, count: numbers.length, sum, min, max }]
   })
   const isRank = cells.length > 1 && cells.every((cell, at) => cell === String(at + 1))

@@ -14,8 +14,13 @@ import type { TextFile } from '../text-file.ts'
 
 type Texts = (string | BadRecord)[]
 
-const [quote, comma, backslash] = [34, 44, 92]
-const [openArray, closeArray, openObject, closeObject] = [91, 93, 123, 125]
+const quote = 34
+const comma = 44
+const backslash = 92
+const openArray = 91
+const closeArray = 93
+const openObject = 123
+const closeObject = 125
 
 export async function* readValueTexts(file: TextFile): AsyncGenerator<Texts> {
   const splitter = createValueSplitter(file)

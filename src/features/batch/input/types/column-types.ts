@@ -53,7 +53,8 @@ const formOf = (text: string): string => text.replace(/\p{N}/gu, '9').replace(/\
 const expected = (what: string) => new BadRecord(`; expected ${what}`)
 
 function numberText(text: string, { decimal }: Column): string | BadRecord {
-  const [point, comma] = [normalizeNumber(text, '.'), normalizeNumber(text, ',')]
+  const point = normalizeNumber(text, '.')
+  const comma = normalizeNumber(text, ',')
   if (point === undefined && comma === undefined)
     return expected('a number without a unit or other text, or a value listed in missing')
   if (decimal !== undefined) {

@@ -70,7 +70,8 @@ export function detectDateOrder(cells: readonly string[]): DateOrder | undefined
     cells.some(
       (cell) => parseInstant(cell, other) === undefined && parseInstant(cell, order) !== undefined,
     )
-  const [isDayFirst, isMonthFirst] = [only('dmy', 'mdy'), only('mdy', 'dmy')]
+  const isDayFirst = only('dmy', 'mdy')
+  const isMonthFirst = only('mdy', 'dmy')
   if (isDayFirst !== isMonthFirst) return isDayFirst ? 'dmy' : 'mdy'
   return !isDayFirst && cells.some((cell) => /^\d\d?\. ?\d\d?\. ?\d{4}/.test(cell))
     ? 'dmy'

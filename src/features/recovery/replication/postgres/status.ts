@@ -70,7 +70,8 @@ export async function readStatus(query: RunQuery, settings: MemberSettings): Pro
   if (typeof address !== 'string') {
     throw new ConfigurationError(`server "${name}" is on a Unix socket; expected it in addresses`)
   }
-  const [promised, logTerm] = [Number(row.promised), Number(last?.term ?? 0)]
+  const promised = Number(row.promised)
+  const logTerm = Number(last?.term ?? 0)
   const isAsElected = row.synchronous === synchronousNames(settings, logTerm) && promised >= logTerm
   const states = ['joining', 'confirming'] as const
   return {

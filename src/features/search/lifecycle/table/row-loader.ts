@@ -266,7 +266,8 @@ function carryOverFields(
   previous: StoredDocument | undefined,
 ): EncodedDocument {
   if (previous === undefined) return encoded
-  const [stored, old] = [JSON.parse(encoded.body), JSON.parse(previous.body)]
+  const stored = JSON.parse(encoded.body)
+  const old = JSON.parse(previous.body)
   const [value, oldValue] = [stored, old].map((one) => Object(restore(one.value, one.types)))
   const isRemoved = (name: string): boolean =>
     other.fields.has(name) && !own.fields.has(name) && value[name] === undefined

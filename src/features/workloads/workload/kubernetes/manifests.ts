@@ -81,7 +81,8 @@ export function kubernetesYaml(exported: ExportedWorkload): string {
 
 function labelNotes(labels: Readonly<Record<string, string>>): string[] {
   return Object.entries(labels).flatMap(([key, value]) => {
-    const [original, valid] = [`${key}=${value}`, `${toLabelKey(key)}=${toLabelValue(value)}`]
+    const original = `${key}=${value}`
+    const valid = `${toLabelKey(key)}=${toLabelValue(value)}`
     return original === valid
       ? []
       : `${quoteYaml(original)} is not a valid label. Label the nodes ${valid}`

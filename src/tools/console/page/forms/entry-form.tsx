@@ -59,7 +59,8 @@ function LoadedForm({
 }): JSX.Element {
   const { form, kind, name } = request
   const { values = {}, hints = {}, begins } = state
-  const [isChange, isSchedule] = [form === 'edit' || form === 'reschedule', kind === 'schedule']
+  const isChange = form === 'edit' || form === 'reschedule'
+  const isSchedule = kind === 'schedule'
   const [initialTexts] = useState(() => toTexts(values))
   const [texts, setTexts] = useState(initialTexts)
 

@@ -181,7 +181,9 @@ export function Field(props: {
   readonly isWide?: boolean
 }): JSX.Element {
   const { draft, name, label, hint, placeholder, rows, options, type, list, isWide } = props
-  const [id, error, text = ''] = [`field-${name}`, draft.errors[name], draft.texts[name]]
+  const id = `field-${name}`
+  const error = draft.errors[name]
+  const text = draft.texts[name] ?? ''
   const firstText = useRef(text).current
   function handleInput({ currentTarget }: Event): void {
     const { value, validity } = currentTarget as HTMLInputElement

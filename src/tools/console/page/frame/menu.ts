@@ -52,7 +52,9 @@ export function useMenu(): typeof navItems {
     const timer = setTimeout(() => setOverdue(true), waitMaxMs)
     return () => clearTimeout(timer)
   }, [])
-  const [now, kindList, results] = [view.value, knownKinds.value, namesByKind.value]
+  const now = view.value
+  const kindList = knownKinds.value
+  const results = namesByKind.value
   const seeksLocks = session.value?.readsStore === true && !listed.has('locks')
   const locks = useWork<LockList>(seeksLocks ? 'locks' : undefined, { limit: 0 }, 15_000)
   const rules = storedRules.value

@@ -8,7 +8,9 @@ import { formatCount } from '../parts/quantity.tsx'
 import { useWork } from '../work/requests.ts'
 import { hasHistory, sum } from './history-charts.tsx'
 
-const [height, barWidth, minutes] = [22, 2, 60]
+const height = 22
+const barWidth = 2
+const minutes = 60
 
 /** One request for all names. `byName` is absent until it has been answered. */
 export function useLastHour(kind: WorkKind): {

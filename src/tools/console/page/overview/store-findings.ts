@@ -195,7 +195,8 @@ function checkIdlePause(info: NameInfo): Finding[] {
 
 /** The backlog must have grown in both halves of the window, so a draining burst does not count. */
 function findGrowthStart({ backlog, ready, oldestMs }: WorkHealth) {
-  const [first, middle] = [backlog[0], backlog[Math.floor(backlog.length / 2)]]
+  const first = backlog[0]
+  const middle = backlog[Math.floor(backlog.length / 2)]
   if (first === undefined || middle === undefined) return undefined
   const isSteady = first.ready < middle.ready && middle.ready < ready
   const isLarge = ready >= Math.max(growth.factor * first.ready, first.ready + growth.countMin)
@@ -233,7 +234,8 @@ function checkFailures(info: NameInfo): Finding[] {
   const shareOf = (of: Outcomes) => failedOf(of) / Math.max(1, totalOf(of))
   const { recent, earlier } = health
   if (areFailuresResolved(info)) return []
-  const [share, before] = [shareOf(recent), shareOf(earlier)]
+  const share = shareOf(recent)
+  const before = shareOf(earlier)
   const isRising = share >= Math.max(rising.share, rising.factor * before)
   if (failedOf(recent) < rising.countMin || !(isRising || share >= rising.alwaysShare)) return []
   const percent = (of: number): string => `${Math.round(100 * of)} %`

@@ -35,7 +35,11 @@ interface ChartProps {
 const dayMs = 86_400_000
 const weekday = (atMs: number): string =>
   new Date(atMs).toLocaleDateString('en', { weekday: 'short' })
-const [left, right, top, bottom, height] = [50, 4, 20, 20, 152]
+const left = 50
+const right = 4
+const top = 20
+const bottom = 20
+const height = 152
 /** 0 to 1, from the first point to the last. */
 const cursor: Signal<number | undefined> = signal(undefined)
 

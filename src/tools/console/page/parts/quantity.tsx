@@ -70,7 +70,8 @@ export function pluralize(count: number, singular: string, plural = `${singular}
 export function formatZone(atMs: number): string {
   const offset = new Date(atMs).getTimezoneOffset()
   if (offset === 0) return 'UTC'
-  const [hours, minutes] = [Math.floor(Math.abs(offset) / 60), Math.abs(offset) % 60]
+  const hours = Math.floor(Math.abs(offset) / 60)
+  const minutes = Math.abs(offset) % 60
   return `UTC${offset < 0 ? '+' : '-'}${hours}${minutes === 0 ? '' : `:${minutes}`}`
 }
 

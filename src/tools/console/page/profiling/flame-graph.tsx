@@ -32,7 +32,8 @@ function layout(frames: readonly Frame[], enlarged: number): ReadonlyMap<number,
   const boxes = new Map<number, Box>()
   for (const [index, frame] of frames.entries()) {
     const caller = boxes.get(frame.parent)
-    const [row, total] = [(caller?.row ?? -1) + 1, totals[index] ?? 0]
+    const row = (caller?.row ?? -1) + 1
+    const total = totals[index] ?? 0
     const width = total / (totals[enlarged] || 1)
     if (trail.has(index)) boxes.set(index, { frame, row, total, left: 0, width: 1, next: 0 })
     else if (caller !== undefined && row >= trail.size && width >= widthMin) {

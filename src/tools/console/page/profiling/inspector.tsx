@@ -45,7 +45,8 @@ export function Inspector({ instance }: { readonly instance: string }): JSX.Elem
   async function submit(event: Event): Promise<void> {
     event.preventDefault()
     const form = new FormData(event.target as HTMLFormElement)
-    const [expression, position] = [String(form.get('expression')), String(form.get('place'))]
+    const expression = String(form.get('expression'))
+    const position = String(form.get('place'))
     setWaiting(true)
     const output = await run(
       instance,

@@ -58,7 +58,8 @@ export const selectQueues: (view: ConsoleView) => readonly Queue[] = memoizeByVi
     const label = section.slice('consumers/'.length)
     consumers.set(part.queue, [...existing, { ...part, label, instance, old }])
   }
-  const [sent, handled] = [sumRates(view, 'sent'), sumRates(view, 'handled')]
+  const sent = sumRates(view, 'sent')
+  const handled = sumRates(view, 'handled')
   return latestBySection(readSections<QueuePart>(view, 'queues/'))
     .map(({ part, old, atMs, instance }) => ({
       ...part,

@@ -30,7 +30,8 @@ export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useAddressText('q')
   const stored = useStoredQueues()
   const queues = withStored(view, stored.output?.names ?? [])
-  const [ageing, dead] = [queues.filter(({ ages }) => ages), queues.filter((item) => item.dead > 0)]
+  const ageing = queues.filter(({ ages }) => ages)
+  const dead = queues.filter((item) => item.dead > 0)
   const visible = { all: queues, ageing, dead }[filter].filter(({ name }) => matches(search, name))
   const choices = [
     { key: 'all', text: `All ${formatCount(queues.length)}` },

@@ -149,7 +149,8 @@ function Models<Status>(props: {
 
 export function ReadModels({ view }: { readonly view: ConsoleView }): JSX.Element {
   const [search, setSearch] = useAddressText('q')
-  const [indexes, projections] = [selectIndexes(view), selectProjections(view)]
+  const indexes = selectIndexes(view)
+  const projections = selectProjections(view)
   const aggregates = listAggregates(view)
   return (
     <>

@@ -195,7 +195,8 @@ const formatValue = (value: unknown): string =>
 function describeChanges(before: unknown, after: unknown): string {
   const fieldsOf = (value: unknown): Record<string, unknown> =>
     typeof value === 'object' && value ? { ...value } : { value }
-  const [a, b] = [fieldsOf(before), fieldsOf(after)]
+  const a = fieldsOf(before)
+  const b = fieldsOf(after)
   const changes = Object.keys({ ...a, ...b })
     .filter((key) => JSON.stringify(a[key]) !== JSON.stringify(b[key]))
     .map((key) => `${key} from ${formatValue(a[key])} to ${formatValue(b[key])}`)

@@ -276,7 +276,8 @@ function Counting({ text }: { readonly text: string }): JSX.Element {
 
 function Fields({ request }: { readonly request: Form }): JSX.Element {
   const { title, say, action, signals, input, resolve } = request
-  const [isSignal, isCopy] = [action === 'signal', action === 'run-again']
+  const isSignal = action === 'signal'
+  const isCopy = action === 'run-again'
   const [text, setText] = useState(isSignal ? (signals[0] ?? '') : '')
   const [json, setJson] = useState(input)
   const parsed = parse(json)

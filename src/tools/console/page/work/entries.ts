@@ -32,12 +32,14 @@ export function useEntries(
     async function read(): Promise<void> {
       // A long search is not repeated.
       if (requests > 2) return
-      let [entries, next]: [readonly WorkEntry[], string | undefined] = [[], after]
+      let entries: readonly WorkEntry[] = []
+      let next = after
       for (requests = 1; ; requests += 1) {
         const limit = pageSize - entries.length
         const page = await request<WorkPage>('list', { ...list, after: next, limit })
         if (!isCurrent) return
-        ;[entries, next] = [[...entries, ...page.entries], page.next]
+        entries = [...entries, ...page.entries]
+        next = page.next
         const isSearching =
           next !== undefined && entries.length < pageSize && requests < requestsMax
         if (!isSearching || requests > 2)

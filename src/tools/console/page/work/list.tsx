@@ -295,7 +295,8 @@ function Rows(props: {
 }): JSX.Element {
   const { entries, hasStatus, selected = [], select } = props
   const has = (field: keyof WorkEntry): boolean => entries.some((item) => item[field] !== undefined)
-  const [hasTime, hasAttempts] = [has('atMs'), has('attempts')]
+  const hasTime = has('atMs')
+  const hasAttempts = has('attempts')
   const hasDue = has('dueAtMs') && !has('activity')
   const hasDetails = has('activity') || has('error') || has('preview') || entries.some(summaryOf)
   const time = (entries[0] && kinds[entries[0].kind].time) ?? 'since'

@@ -28,7 +28,8 @@ export function Timeline(props: {
   const hidden = Math.max(0, steps.length - shownMax)
   const shown = steps.slice(hidden)
   const times = shown.flatMap((step) => [step.startedAtMs ?? [], endOf(step) ?? []].flat())
-  const [fromMs, toMs] = [Math.min(...times), Math.max(...times)]
+  const fromMs = Math.min(...times)
+  const toMs = Math.max(...times)
   const aside = times.length > 0 && (
     <>
       {formatDuration(toMs - fromMs)} from <When atMs={fromMs} />

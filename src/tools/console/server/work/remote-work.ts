@@ -64,7 +64,10 @@ export function createRemoteWork(
   })
 
   return async () => {
-    if (Date.now() - readAtMs > offersTtlMs) [readAtMs, reading] = [Date.now(), readOffers()]
+    if (Date.now() - readAtMs > offersTtlMs) {
+      readAtMs = Date.now()
+      reading = readOffers()
+    }
     if (offering.size === 0) await reading
     return offering.size === 0 ? undefined : work
   }

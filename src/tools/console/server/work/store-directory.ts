@@ -142,7 +142,9 @@ async function compare(
     const [entry] = (await lender.work.list(kind, name, { status, limit: 1 })).entries
     if (entry === undefined) continue
     const read = async ({ work }: Provider) => fingerprint(await work.show(kind, name, entry.id))
-    const [before, other, after] = [await read(lender), await read(to.lender), await read(lender)]
+    const before = await read(lender)
+    const other = await read(to.lender)
+    const after = await read(lender)
     if (before !== undefined && before === after) return before === other
   }
   return undefined

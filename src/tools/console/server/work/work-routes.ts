@@ -56,7 +56,8 @@ const routes: Readonly<Record<string, Route>> = {
     return detail === undefined || access === 'act' ? detail : detailForViewer(detail)
   },
   async 'GET work/actions'(work, { query }, { access }) {
-    const [after, limit = pageSize] = [query.get('after') || undefined, parseNumber(query, 'limit')]
+    const after = query.get('after') || undefined
+    const limit = parseNumber(query, 'limit') ?? pageSize
     if (after !== undefined) requireText('after', after, 200)
     requireInteger('limit', limit, 1, 1_000)
     const page = await work.log.list({ after, limit })

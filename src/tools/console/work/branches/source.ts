@@ -186,7 +186,8 @@ async function onMysql(query: Query): Promise<readonly PreparedBranch[]> {
   return rows
     .filter(({ formatID }) => Number(formatID) === Number(own?.format))
     .map((row) => {
-      const [data, length] = [String(row.data), Number(row.gtrid_length)]
+      const data = String(row.data)
+      const length = Number(row.gtrid_length)
       return { id: `${data.slice(0, length)}:${data.slice(length)}` }
     })
 }

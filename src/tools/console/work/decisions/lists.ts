@@ -98,7 +98,8 @@ export function createDecisionLists(
     ])
     const found: StoredDecision[] = []
     let pending: Pointer[] = []
-    let [reads, seen] = [0, 0]
+    let reads = 0
+    let seen = 0
     async function check(): Promise<void> {
       const decisions = await Promise.all(pending.map((item) => readIfCurrent(item, status)))
       found.push(...decisions.filter((item) => item !== undefined))
@@ -204,7 +205,8 @@ async function* readIndex(
       // One second can have several records.
       if (secondOfKey(key, series) !== second) {
         yield* pointers.sort(comparePointers)
-        ;[second, pointers] = [secondOfKey(key, series), []]
+        second = secondOfKey(key, series)
+        pointers = []
       }
       const { ids, ms } = JSON.parse(value) as IndexBatch
       for (const [at, id] of ids.entries())

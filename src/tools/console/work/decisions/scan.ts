@@ -95,7 +95,10 @@ export function createScan({ runtime, records, family, outage }: ScanOptions): S
     after = matches[pageSize - 1]?.key ?? prefix
     if (after !== prefix) return true
     nextScanAtMs = isSmall ? 0 : clock.monotonicMs() + pauseFactor * spentMs
-    ;[last, building, count, spentMs] = [building, new Map(), 0, 0]
+    last = building
+    building = new Map()
+    count = 0
+    spentMs = 0
     return false
   }
 

@@ -123,7 +123,10 @@ function createNameScan(node: HoldfastNode): () => Promise<ScannedNames> {
       for (const name of names) current.names.set(name.lease, name)
       current.after = next
       current.isTruncated = next !== undefined && current.names.size >= namesMax
-      if (next === undefined || current.isTruncated) [previous, current] = [current, undefined]
+      if (next === undefined || current.isTruncated) {
+        previous = current
+        current = undefined
+      }
     }
     const added = [...(current?.names.values() ?? [])].filter(
       ({ lease }) => !previous?.names.has(lease),

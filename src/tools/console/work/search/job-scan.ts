@@ -59,7 +59,10 @@ export async function scanJobs(
   )
   const select = createSelector(context, query)
   const entries: WorkEntry[] = []
-  let [position, read, unsearched, length] = [start, 0, 0, 0]
+  let position = start
+  let read = 0
+  let unsearched = 0
+  let length = 0
 
   async function fill(cursor: StatusCursor): Promise<void> {
     const { status, after, rows } = cursor

@@ -64,7 +64,8 @@ async function listFiltered(
   query: WorkQuery,
   clock: Clock,
 ): Promise<WorkPage> {
-  const [isLate, isWanted] = [startDeadline(clock), createMatcher(query)]
+  const isLate = startDeadline(clock)
+  const isWanted = createMatcher(query)
   const entries: WorkEntry[] = []
   let next = query.after
   let read = 0

@@ -21,7 +21,8 @@ function read(id: string, text: Text): Goal<CapView> {
   }
 }
 
-const [toLarge, toSmall] = [linksBetween('uv', 'ab'), linksBetween('uv', 'c')]
+const toLarge = linksBetween('uv', 'ab')
+const toSmall = linksBetween('uv', 'c')
 
 export const tour: Experiment<CapView>['tour'] = [
   {

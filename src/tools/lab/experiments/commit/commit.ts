@@ -90,9 +90,11 @@ const shared: Omit<CommitExperiment, 'id' | 'name' | 'about' | 'source' | 'tour'
   headline(scene) {
     const name = lastNote(scene, 'transfer')?.value
     if (name === undefined) return ['Two databases hold 100 each', '两个数据库各有 100']
-    const [a, b] = [stageAt(scene, 'a'), stageAt(scene, 'b')]
+    const a = stageAt(scene, 'a')
+    const b = stageAt(scene, 'b')
     if (!a || !b) return [`Transfer ${name} was requested`, `已请求转账 ${name}`]
-    const [atA, atB] = [stageLabels[a], stageLabels[b]]
+    const atA = stageLabels[a]
+    const atB = stageLabels[b]
     if (a === b)
       return [
         `Transfer ${name} is ${atA[0]} in both databases`,
@@ -129,7 +131,8 @@ const shared: Omit<CommitExperiment, 'id' | 'name' | 'about' | 'source' | 'tour'
     {
       name: ['Both databases end a transfer the same way', '一笔转账在两个数据库中的结局相同'],
       violation(scene) {
-        const [a, b] = [viewOf(scene, 'a').stages, viewOf(scene, 'b').stages]
+        const a = viewOf(scene, 'a').stages
+        const b = viewOf(scene, 'b').stages
         const name = Object.keys(a).find(
           (id) => [a[id], b[id]].sort().join() === 'committed,rolled-back',
         )

@@ -50,7 +50,8 @@ export const gossip: Experiment<GossipView, GossipMessage> = {
   headline(scene) {
     const item = lastNote(scene, 'add')?.value
     if (item === undefined) return ['No member has any news', '还没有任何新消息']
-    const [all, states] = [alive(scene).length, countStates(scene)]
+    const all = alive(scene).length
+    const states = countStates(scene)
     if (states === 1) return [`All ${all} have the same set`, `${all} 个成员的集合完全相同`]
     const count = alive(scene).filter(({ view }) => view.items.includes(item)).length
     return [

@@ -66,10 +66,8 @@ export const raft: Experiment<RaftView, Message, RestoredState> = {
       return id ? [`${id} wants to lead`, `${id} 想成为领导者`] : ['No leader', '还没有领导者']
     }
     const { id, view, status } = top
-    const [english, chinese] = [
-      `${id} leads in term ${view.term}`,
-      `${id} 是任期 ${view.term} 的领导者`,
-    ]
+    const english = `${id} leads in term ${view.term}`
+    const chinese = `${id} 是任期 ${view.term} 的领导者`
     if (old) return [`${english}; ${old.id} has not heard`, `${chinese}，${old.id} 还不知道`]
     if (status === 'paused') return [`${english}, but is paused`, `${chinese}，但被暂停了`]
     if (countReachable(scene, id) < majority)

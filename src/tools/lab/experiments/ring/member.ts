@@ -51,7 +51,8 @@ export function routerMember({ id, nowMs }: MemberContext<unknown>): Member<Ring
     if (expiries.size === now.nodes.length) return
     before = now
     now = placeKeys([...expiries.keys()].sort())
-    const [names, moved] = [now.nodes.join(' '), movedCount({ now, before })]
+    const names = now.nodes.join(' ')
+    const moved = movedCount({ now, before })
     outbox.note({
       kind: 'rebuilt',
       text: [

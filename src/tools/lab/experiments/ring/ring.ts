@@ -65,7 +65,8 @@ export const ring: Experiment<RingView, Message> = {
   },
   headline(scene) {
     const { now, before } = viewOf(scene, 'r')
-    const [count, all] = [now.nodes.length, positions.length]
+    const count = now.nodes.length
+    const all = positions.length
     if (count === 0) return ['The router hears no server', '路由器联系不到任何服务器']
     if (now === before)
       return [`${count} servers share ${all} keys`, `${count} 台服务器分担 ${all} 个键`]

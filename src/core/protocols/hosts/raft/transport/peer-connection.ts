@@ -75,7 +75,8 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
         const addresses = options.addresses()
         const target = addresses[addressIndex++ % Math.max(1, addresses.length)]
         if (target === undefined) throw new PeerError('silent', `no address of "${peer}" is known`)
-        const [purpose, signal] = ['log', ending.signal] as const
+        const purpose = 'log'
+        const signal = ending.signal
         const call = { peer, target, address: options.address(), purpose, signal } as const
         onConnected(await dial(runtime, self, call), target)
       } catch (error) {
