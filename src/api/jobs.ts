@@ -73,6 +73,7 @@ export type {
   ChildOptions,
   Cleanup,
   ContinueOptions,
+  ExclusiveOptions,
   Flow,
   FlowCallOptions,
   Received,

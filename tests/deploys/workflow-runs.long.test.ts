@@ -95,3 +95,32 @@ for (const order of [
     ]).toEqual([1, 1, 2])
   })
 }
+
+it('lets release 0.6 leave the runs alone that hold or await a key', async (context) => {
+  if (previousRelease !== '0.6') context.skip()
+  const store = await newStore('sqlite')
+  onTestFinished(store.stop)
+  const entered: string[] = []
+  async function deploy(build: Build) {
+    const node = nodeOf(builds[build], join(store.address.folder, 'runs.db'))
+    onTestFinished(node.stop)
+    const runs = node.workflow('turn', {}, (_, flow) => {
+      const work = async () => {
+        await flow.waitForSignal('go')
+        await flow.step('enter', () => void entered.push(`${flow.id} on ${build}`))
+      }
+      return build === 'present' ? flow.exclusive('till', work) : work()
+    })
+    await node.start()
+    return { ...node, runs }
+  }
+  const first = await deploy('present')
+  await first.runs.beginAll(['a', 'b'].map((id) => ({ id, input: null })))
+  await expect.poll(async () => (await first.runs.find('a')).steps.length).toBe(2)
+  await first.stop()
+  const old = await deploy('previous')
+  for (const id of ['b', 'a']) await old.runs.signal(id, 'go')
+  await expect.poll(() => old.events.map(({ name }) => name)).toContain('workflowUnreadable')
+  await (await deploy('present')).runs.wait('b')
+  expect(entered).toEqual(['a on present', 'b on present'])
+}, 60_000)

@@ -37,6 +37,7 @@ import { topicScenario } from './topic/topic.sim.ts'
 import { transactionalMessageScenario } from './transactional-message/transactional-message.sim.ts'
 import { webhookScenario } from './webhook/webhook.sim.ts'
 import { windowsOptions, windowsScenario } from './windows/windows.sim.ts'
+import { exclusiveScenario } from './workflow/exclusive.sim.ts'
 import { workflowScenario } from './workflow/workflow.sim.ts'
 import { workloadScenario } from './workload/workload.sim.ts'
 
@@ -180,6 +181,15 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
       livenessMs: 300_000,
     },
     scenario: workflowScenario,
+  },
+  exclusive: {
+    about: 'runs enter a section in order and within its permits, and leave no key taken',
+    options: {
+      faults: ['kill', 'pause', 'hint-loss', 'slow-disk'],
+      durationMs: 6_000,
+      livenessMs: 120_000,
+    },
+    scenario: exclusiveScenario,
   },
   replication: {
     about: 'coordinators that race over a database with standbys: no acknowledged order is lost',

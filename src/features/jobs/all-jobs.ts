@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { requireNode, requireOneOf, requireOptions } from '../../core/options/arguments.ts'
 import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
-import type { JobKind, JobName } from '../../core/ports/jobs/job-store.ts'
+import { type JobKind, type JobName, listUserNames } from '../../core/ports/jobs/job-store.ts'
 import type { StoredJob } from '../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import { limitListing, limitRead } from '../../core/primitives/calls/limited-reads.ts'
@@ -83,7 +83,7 @@ export function allJobs(node: HoldfastNode): AllJobs {
     const store = await node.port('jobs')
     const wanted = filter.name === undefined ? undefined : new Set([filter.name].flat())
     const kinds = new Map<string, JobKind>()
-    for (const { name, kind } of await store.names())
+    for (const { name, kind } of await listUserNames(store))
       if ((wanted?.has(name) ?? true) && kind === (filter.kind ?? kind)) kinds.set(name, kind)
     function summarize(name: string, job: StoredJob): NamedJobSummary {
       const kind = kinds.get(name) as JobKind
@@ -95,7 +95,7 @@ export function allJobs(node: HoldfastNode): AllJobs {
   }
 
   return {
-    names: async () => [...(await (await node.port('jobs')).names())],
+    names: async () => listUserNames(await node.port('jobs')),
     async find(id, options = {}) {
       const { signal } = check('find', options, findNames)
       if (isInvalidId(id)) return undefined

@@ -2,7 +2,9 @@
  * For each kind of work, finds the names that have due work and no process. A process of an earlier release announces nothing, so each
  * reader also looks for a sign that the work is being done.
  */
+
 import type { Stores } from '../../core/ports/driver.ts'
+import { listUserNames } from '../../core/ports/jobs/job-store.ts'
 import type { StoredRecord } from '../../core/ports/record-store.ts'
 import { cursorOf } from '../../core/primitives/cron/clock-gaps.ts'
 import { isDue } from '../../core/primitives/decision/attention/attention.ts'
@@ -44,7 +46,7 @@ export type Reader = (context: ReadContext) => AsyncIterable<UnclaimedWork>
 async function* readJobs({ open, choose }: ReadContext): AsyncIterable<UnclaimedWork> {
   const jobs = await open('jobs')
   if (jobs?.admin === undefined) return
-  const active = (await jobs.names()).filter(({ isPaused }) => !isPaused)
+  const active = (await listUserNames(jobs)).filter(({ isPaused }) => !isPaused)
   if (active.length === 0) return
   const served = new Set((await readAnnouncedWorkers(jobs.admin)).map(({ name }) => name))
   const kinds = new Map(active.map(({ name, kind }) => [name, kind]))

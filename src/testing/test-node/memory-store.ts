@@ -4,6 +4,7 @@
 
 import { ClosedError } from '../../core/errors/errors.ts'
 import type { Driver, Port } from '../../core/ports/driver.ts'
+import { exclusiveKeysName } from '../../core/ports/jobs/job-store.ts'
 import type { Clock } from '../../core/runtime/clock.ts'
 import { loadSqlite, type SqliteLibrary } from '../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { topicSubscribers } from '../../core/runtime/notifier.ts'
@@ -40,9 +41,11 @@ const backlogSql = `SELECT
   (SELECT min(due_ms) FROM holdfast_document WHERE ${future('due_ms')}) AS schedule,
   EXISTS (SELECT 1 FROM holdfast_queue_in_flight) AS running,
   EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'holdfast_job') AS has_jobs`
+/** A key of `flow.exclusive` is checked for as long as it is held, as a parked run is. */
+const isRecheck = `(status = 'parked' OR scope LIKE '%${exclusiveKeysName}')`
 const jobsSql = `SELECT
-  (SELECT min(due) FROM holdfast_job WHERE state IN ('delayed', 'reporting') AND status != 'parked' AND ${future('due')}) AS due,
-  (SELECT min(due) FROM holdfast_job WHERE state = 'delayed' AND status = 'parked' AND ${future('due')}) AS parked,
+  (SELECT min(due) FROM holdfast_job WHERE state IN ('delayed', 'reporting') AND NOT ${isRecheck} AND ${future('due')}) AS due,
+  (SELECT min(due) FROM holdfast_job WHERE state = 'delayed' AND ${isRecheck} AND ${future('due')}) AS parked,
   EXISTS (SELECT 1 FROM holdfast_job WHERE state = 'running' AND due >= ?1) AS running,
   EXISTS (SELECT 1 FROM holdfast_job WHERE state IN ('waiting', 'running')) AS waiting`
 

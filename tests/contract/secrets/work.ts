@@ -66,7 +66,7 @@ export const workCases: Record<string, SecretsCase> = {
       await flow.step('pay', () => data, { compensate() {} })
       await flow.run('ship', shipping, data)
       await flow.waitForSignal('note')
-      await flow.step('look', look)
+      await flow.exclusive('stock', () => flow.step('look', look))
       return flow.step('mail', () => failIfBad(input), { attemptsMax: 1 })
     })
     await node.start()

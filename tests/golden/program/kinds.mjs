@@ -28,6 +28,7 @@ const modules = {
     '0.6/compute-kinds.mjs',
     '0.6/shard-kinds.mjs',
   ],
+  0.7: ['0.7/exclusive-kinds.mjs'],
 }
 
 /** @returns whether `release` is `first` or a later one. Without a release it is today's build. */

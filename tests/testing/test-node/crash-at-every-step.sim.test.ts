@@ -141,3 +141,21 @@ it('passes neither a scenario that does nothing nor a check that returns false',
     /was not reached/,
   )
 })
+
+it('covers runs that take turns with a key, one of which keeps it for ever', async () => {
+  await crashAtEveryStep(() => {
+    const entered = new Set()
+    return {
+      define: (node) =>
+        workflow(node, 'turn', {}, (stayMs, flow) =>
+          flow.exclusive('till', async () => {
+            await flow.step('enter', () => void entered.add(flow.id))
+            await (stayMs ? flow.sleep('stay', stayMs) : flow.waitForSignal('never'))
+          }),
+        ),
+      run: (turns) =>
+        turns.beginAll([86_400_000, 0, 1].map((input) => ({ id: `${input}`, input }))),
+      check: () => expect([...entered]).toEqual(['86400000', '0']),
+    }
+  })
+})

@@ -24,6 +24,9 @@ export const workflows: Section = {
   workflowUnparked: info(
     '{workflow}: {id} was parked, and continues because the code now fits its history',
   ),
+  workflowDeadlocked: error(
+    '{workflow}: {id} is in a deadlock over the key {cycle}; cancel one of these runs',
+  ),
   workflowSignalsUnread: warn(
     '{workflow}: {id} ended without reading {count} of its signals; the first is {signal}',
   ),

@@ -149,6 +149,13 @@ export interface JobName {
   readonly pausedUntilMs?: number
 }
 
+/** The reserved name whose jobs are the keys of `flow.exclusive`. */
+export const exclusiveKeysName = 'holdfast:exclusive'
+
+/** The names of the user's jobs and workflows. */
+export const listUserNames = async (store: JobStore): Promise<JobName[]> =>
+  (await store.names()).filter(({ name }) => name !== exclusiveKeysName)
+
 /**
  * The kinds of notification. Taking a job need not send any.
  * - `ready`: a job was added or became `waiting` or `delayed`, or the name was resumed.

@@ -93,6 +93,19 @@ export interface WaitForAnyOptions<SignalName, RequestName> extends SignalWaitOp
   readonly requests?: readonly RequestName[]
 }
 
+export interface ExclusiveOptions {
+  /**
+   * How many calls may hold the key at once. If calls differ, the lowest value among the holders and the next waiter applies. 1 to 1_000.
+   * @defaultValue 1
+   */
+  readonly permits?: number
+  /**
+   * How long to wait for the key. With 0, the call enters only if the key is free. At most 3_153_600_000_000; a negative time counts as 0.
+   * @defaultValue no limit
+   */
+  readonly waitMs?: number
+}
+
 export interface ReceivedSignal<Name, Payload> {
   readonly kind: 'signal'
   readonly name: Name
@@ -269,6 +282,26 @@ export interface Flow<Signals = AnySignals, Requests = AnySignals, Input = unkno
     signal: Name,
     ...payload: undefined extends Theirs[Name] ? [Theirs[Name]?] : [NoInfer<Theirs[Name]>]
   ): Promise<void>
+
+  /**
+   * Runs `work` while this run holds `key`, which all workflows of the namespace share. Runs get the key in the order of their
+   * requests, and are suspended while they wait. The key has no TTL: it is released when `work` ends, or after the
+   * compensations if the run then fails or is cancelled. A nested call for the same key enters at once.
+   * @param key 1 to 150 characters.
+   * @param work part of the workflow function, so it must be deterministic, and do its work in steps.
+   * @throws `busy` if the key stayed taken for `waitMs`.
+   * @example
+   * await flow.exclusive(`order/${order.id}`, async () => {
+   *   await flow.step('reserve', () => reserve(order))
+   *   await flow.waitForSignal('paid')
+   *   await flow.step('ship', () => ship(order))
+   * })
+   */
+  exclusive<Returned>(
+    key: string,
+    work: () => Returned,
+    options?: ExclusiveOptions,
+  ): Promise<Awaited<Returned>>
 
   /**
    * If the run is cancelled from here on, `handler` runs after the compensations, and can step and sleep durably. Several handlers run

@@ -176,9 +176,12 @@ export interface WorkflowCallProgress {
   readonly errors: readonly FailedAttempt[]
 }
 
-/** A step, sleep, wait or child. `signal`, `request` and `any` are waits. */
+/**
+ * A step, sleep, wait or child. `signal`, `request` and `any` are waits. The name of an `exclusive` is its key: it is `waiting`
+ * for the key, `running` while it holds it, and then `completed`.
+ */
 export interface WorkflowCall extends WorkflowCallProgress {
-  readonly kind: 'step' | 'sleep' | 'signal' | 'request' | 'any' | 'child'
+  readonly kind: 'step' | 'sleep' | 'signal' | 'request' | 'any' | 'child' | 'exclusive'
   readonly name: string
   /** Counts the calls of this kind and name, from 1. */
   readonly number: number

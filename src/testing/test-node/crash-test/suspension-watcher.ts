@@ -62,6 +62,7 @@ function describeWait({ kind, name, status, compensation }: WorkflowCall): strin
   if (compensation?.status === 'waiting') return `waited to retry the compensation of \`${name}\``
   if (status !== (kind === 'child' ? 'running' : 'waiting')) return undefined
   if (kind === 'step') return `waited to retry \`${name}\``
+  if (kind === 'exclusive') return `waited for the key \`${name}\``
   if (kind === 'any') return `waited in \`${name}\``
   return kind === 'sleep' ? `slept in \`${name}\`` : `waited for the ${kind} \`${name}\``
 }

@@ -221,7 +221,7 @@ export interface WorkAttempt {
 }
 
 export interface WorkStep {
-  /** `step`, `sleep`, `wait` (for a signal or request), `signal`, `request`, `child`, `compensation`. */
+  /** `step`, `sleep`, `wait` (for a signal or request), `signal`, `request`, `child`, `exclusive`, `compensation`. */
   readonly type: string
   readonly label: string
   readonly status: string

@@ -123,14 +123,34 @@ export const probes = [
   }),
   probe({
     ...common,
-    variant: 'compensation',
+    variant: 'compensation inside flow.exclusive',
     covers: [],
     engines: ['redis'],
     define: (setup) =>
-      defineVersions(setup, async (id, flow) => {
-        const compensate = (_, { signal }) => setup.callback(id, signal)
-        await flow.step('reserve', () => setup.observe(id), { compensate })
-        return refuse('sold out')
-      }),
+      defineVersions(setup, (id, flow) =>
+        flow.exclusive(`order/${id}`, async () => {
+          const compensate = (_, { signal }) => setup.callback(id, signal)
+          setup.observe(id)
+          await flow.step('reserve', () => setup.observe(id), { compensate })
+          return refuse('sold out')
+        }),
+      ),
+    simulatedCases: {
+      async 'cost/one key'(scene) {
+        const { node } = await scene.start()
+        let onTurn = () => {}
+        const turns = workflow(node, 'turn', { ttlMs }, (_, flow) =>
+          flow.exclusive('hot', () => flow.step('work', () => onTurn())),
+        )
+        await checkCostOfCallers(scene, async (count) => {
+          let left = count
+          const served = new Promise<void>((resolve) => {
+            onTurn = () => void (--left === 0 && resolve())
+          })
+          await turns.beginAll(names(`of-${count}`, count).map((id) => ({ id, input: null })))
+          await served
+        })
+      },
+    },
   }),
 ]

@@ -37,3 +37,15 @@ export function defineOrders(node, concurrency, note) {
     return isRefused(number) ? refuse('sold out') : results
   })
 }
+
+/** Runs that take turns with one key. @param note gets `entered` and `left`, the latter also from the compensation. */
+export function defineTurns(node, concurrency, note) {
+  return workflow(node, 'turn', { concurrency, ttlMs: 2_000 }, (number, flow) =>
+    flow.exclusive('till', async () => {
+      const leave = () => note(`left ${number}`)
+      await flow.step('enter', () => note(`entered ${number}`), { compensate: leave })
+      await flow.sleep('stay', 10)
+      return isRefused(number) ? refuse('sold out') : flow.step('leave', leave)
+    }),
+  )
+}

@@ -15,3 +15,15 @@ it('workflows end correctly under crashes, and no finished step runs again', asy
     'a step without a result was compensated',
   ])
 })
+
+it('runs take turns with a key under crashes, and leave none taken', async () => {
+  const seeds = seedBudget({ short: 5, long: 300 })
+  const { options, scenario } = scenarios.exclusive
+  const report = await simulate({ ...options, seeds }, scenario)
+  expectClean(report, seeds / 3)
+  expect(Object.keys(report.reached).sort()).toEqual([
+    'a wait timed out',
+    'several runs waited',
+    'two runs shared a key',
+  ])
+})

@@ -17,6 +17,7 @@ import { resolveRetainMs } from '../../core/options.ts'
 import type { JobError } from '../../core/types.ts'
 import { isAttachedChild } from '../../job/commands.ts'
 import { inBatches, withChildren } from '../children/child-client.ts'
+import { getKeyStore, keyOf } from '../exclusive/key-store.ts'
 import { releaseEndedRuns } from '../fork/shared-steps.ts'
 import { markFinallySteps, parkedKeysOf, reopenAbortedWaits } from '../repair/resume-plan.ts'
 import { type Entry, type ParkedEntry, parseCallKey } from '../replay/entries.ts'
@@ -184,6 +185,12 @@ export async function forceRun(client: JobClient, id: string, reason: string): P
   client.values.requireSecret(job)
   const history = new History(id, client.values)
   await readKnownEntries(client, id, history)
+  const { revision } = history
+  const keys = getKeyStore(node)
+  // If this process is lost before the releases below, the arbiter soon finds that the run has ended.
+  await inBatches([...history.tickets.open.values()], (ticket) =>
+    keys.send(keyOf(ticket), { type: 'recheck' }),
+  )
   const end = client.values.encodeEnd(id, {
     status: 'failed',
     error: operatorError(history, 'forced', reason),
@@ -200,6 +207,9 @@ export async function forceRun(client: JobClient, id: string, reason: string): P
   try {
     await readKnownEntries(client, id, history)
     await cancelAttachedChildren(client, history)
+    // Tickets that were requested after a `resume` are still in use.
+    const tickets = history.revision === revision ? [...history.tickets.open.values()] : []
+    await inBatches(tickets, (ticket) => keys.release({ workflow, id }, ticket))
     await releaseEndedRuns(client, { job, history })
   } catch (cause) {
     const message = `run "${id}" of ${client.subject} has ended, but its children may still run; force it again: ${errorMessage(cause)}`

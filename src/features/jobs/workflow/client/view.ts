@@ -6,6 +6,7 @@ import { hasEnded } from '../../../../core/ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { isInvalidId } from '../../core/options.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
+import type { Ticket } from '../exclusive/tickets.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { type ParkedEntry, parseCallKey, type SignalEntry, undoKey } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
@@ -75,14 +76,23 @@ export function toCallView(
       !record.isCleanup &&
       kind !== 'child' &&
       (kind !== 'step' || record.dueAtMs !== undefined))
+  const progress = toCallProgress(history, record, isAbandoned)
+  const ticket = hasRunEnded ? undefined : history.tickets.byCall.get(record.key)
   return {
     kind: kind === 'begin' ? 'child' : kind,
     name,
     number,
-    ...toCallProgress(history, record, isAbandoned),
+    ...(ticket === undefined ? progress : withTicket(progress, ticket)),
     ...(record.child === undefined ? {} : { child: record.child }),
     ...(undo === undefined ? {} : { compensation: toCallProgress(history, undo, hasRunEnded) }),
   }
+}
+
+/** The call of `flow.exclusive` ends with the grant, but users see it last for as long as its ticket. */
+function withTicket(progress: WorkflowCallProgress, { state }: Ticket): WorkflowCallProgress {
+  const { endedAtMs: _, ...open } = progress
+  if (state === 'granted') return { ...open, status: 'running' }
+  return state === 'requested' ? { ...open, status: 'waiting' } : progress
 }
 
 function toCallProgress(

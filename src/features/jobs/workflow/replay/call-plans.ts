@@ -24,8 +24,10 @@ import type { Database } from '../../../../core/ports/transaction.ts'
 import type { Backoff } from '../../../../core/runtime/backoff.ts'
 import { getTarget } from '../../core/targets.ts'
 import { decodeValue, encodeAccepted } from '../../core/values.ts'
+import type { SectionTerms } from '../exclusive/sections.ts'
 import type {
   ChildOptions,
+  ExclusiveOptions,
   FlowCallOptions,
   SignalWaitOptions,
   WaitForAnyOptions,
@@ -81,6 +83,11 @@ const childNames = optionNames<ChildOptions<unknown>>({
   delayMs: true,
   tags: true,
 })
+
+const exclusiveNames = optionNames<ExclusiveOptions>(
+  { permits: true, waitMs: true },
+  { timeoutMs: 'waitMs' },
+)
 
 export function checkCallOptions(
   node: HoldfastNode,
@@ -165,6 +172,23 @@ export function planChild(
     ...(tags === undefined ? {} : { tags }),
   }
   return { signal, compensate, child: { target, input, options, isDetached: detached } }
+}
+
+export function checkExclusive(
+  node: HoldfastNode,
+  key: string,
+  work: unknown,
+  options: ExclusiveOptions | undefined,
+): SectionTerms {
+  requireText('key of flow.exclusive()', key, nameLengthMax)
+  const subject = `exclusive "${key}"`
+  requireHandler(`work of ${subject}`, work)
+  requireOptions(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, exclusiveNames)
+  const { permits = 1, waitMs } = options ?? {}
+  requireInteger(`permits of ${subject}`, permits, 1, 1_000)
+  if (waitMs === undefined) return { key, permits, waitMs }
+  return { key, permits, waitMs: checkDuration(`waitMs of ${subject}`, waitMs) }
 }
 
 export function requireDatabase(subject: string, database: Database<unknown>): void {

@@ -6,6 +6,7 @@ import type { Backoff } from '../../../../core/runtime/backoff.ts'
 import type { Continuation } from '../../../../core/runtime/lifecycle/continuation.ts'
 import type { Target } from '../../core/internal-types.ts'
 import type { BeginOptions } from '../../core/types.ts'
+import type { Section } from '../exclusive/sections.ts'
 import type { ContinueOptions, WorkflowStepContext } from '../flow-types.ts'
 import type { CallRecord } from './call-record.ts'
 import { type CallKind, firstTurn, parseCallKey } from './entries.ts'
@@ -51,6 +52,8 @@ export interface Call {
   readonly name: string
   /** The turn in which the function made it. */
   readonly turn: number
+  /** The innermost `flow.exclusive` whose function made it. */
+  readonly section: Section | undefined
   plan: CallPlan
   /** `settled`: the function has got its result or error. */
   state: 'pending' | 'settled' | 'aborted'
@@ -80,6 +83,7 @@ export const toOrphanCall = (key: string): Call => ({
   kind: 'child',
   name: parseCallKey(key).name,
   turn: firstTurn,
+  section: undefined,
   plan: noPlan,
   state: 'pending',
   inContext: undefined,

@@ -5,6 +5,7 @@
 import type { JobTags, JournalEntry } from '../../../../core/ports/jobs/stored-job.ts'
 import type { JobError } from '../../core/types.ts'
 import type { ChildEntry } from '../../core/values.ts'
+import type { TicketEntry } from '../exclusive/tickets.ts'
 import type { ParkCause, WorkflowCall } from '../types.ts'
 
 /** `begin` is the part of `flow.begin` that gives the handle. The child's result is a `child` call of the same name. */
@@ -287,6 +288,7 @@ export type Entry =
   | ChildEntry
   | ParkedEntry
   | CommandEntry
+  | TicketEntry
   /** The recorded value of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
   | {
       readonly type: 'value'

@@ -20,6 +20,7 @@ import { decodeValue, encodeAccepted, encodeValue, holdsInstance } from '../../c
 import type {
   ChildOptions,
   ContinueOptions,
+  ExclusiveOptions,
   Flow,
   SignalWaitOptions,
   WaitForAnyOptions,
@@ -30,6 +31,7 @@ import {
   callsMax,
   checkCallOptions,
   checkDuration,
+  checkExclusive,
   checkMessageNames,
   nameLengthMax,
   planChild,
@@ -195,6 +197,7 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
           ? {}
           : planSignal(subject, workflow, id, signal, payload, history),
       ),
+    exclusive: createExclusive(replay, node, call),
     onCancel(name, handler) {
       const register = (): void => {
         requireText('name in flow.onCancel()', name, nameLengthMax)
@@ -245,6 +248,25 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
     },
   }
   return flow
+}
+
+function createExclusive(replay: Replay, node: HoldfastNode, call: MakeCall): Flow['exclusive'] {
+  const { sections } = replay
+  return (key: string, work: () => unknown, callOptions?: ExclusiveOptions) => {
+    if (!replay.acceptsCall('exclusive', true)) return never()
+    try {
+      const terms = checkExclusive(node, key, work, callOptions)
+      const enclosing = sections.findEnclosing(terms)
+      if (enclosing !== undefined) return sections.runIn(enclosing, work) as Promise<never>
+      const granted = call('exclusive', 'exclusive', key, () => ({}))
+      if (replay.halted !== undefined) return never()
+      const section = sections.add(replay.matcher.lastKey('exclusive', key) as string, terms)
+      return sections.enter(section, granted, work) as Promise<never>
+    } catch (error) {
+      replay.halt(programmingError(error))
+      return never()
+    }
+  }
 }
 
 function createWaitMethods(

@@ -9,6 +9,7 @@ import type { JobTags, JournalEntry } from '../../../../core/ports/jobs/stored-j
 import { parseLaterEndKey } from '../../core/parent-notifier.ts'
 import type { JobError } from '../../core/types.ts'
 import { type ChildEntry, type JobValues, withUnknownOutcome } from '../../core/values.ts'
+import { Tickets } from '../exclusive/tickets.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
 import {
   beforeFirstTurn,
@@ -63,6 +64,7 @@ export class History {
   /** By the id of each child that the run has begun. */
   readonly children: Map<string, CallRecord> = new Map()
   readonly pivots: Set<CallRecord> = new Set()
+  readonly tickets: Tickets = new Tickets()
   /** Set by the cancel or failure that takes effect. Later completions are not delivered. */
   stop: Stop | undefined
   repair: Repair | undefined
@@ -227,6 +229,10 @@ export class History {
         break
       case 'resume':
         applyResume(this, entry, at)
+        if (!entry.isFollowUp) this.tickets.onResumed()
+        break
+      case 'ticket':
+        this.tickets.apply(entry, at)
         break
       case 'unwound':
       case 'repeatable':
@@ -389,6 +395,7 @@ export class History {
   #applyForked(entry: ForkedEntry, at: number): void {
     this.fork = { ...entry, at, previous: this.fork }
     this.hasFork = false
+    this.tickets.onForked()
     this.isStrict = entry.isStrict
     this.deadlineAtMs = entry.deadlineAtMs
     this.parked = undefined

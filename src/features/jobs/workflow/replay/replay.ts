@@ -19,6 +19,7 @@ import { captureContinuation } from '../../../../core/runtime/lifecycle/continua
 import type { Runtime, TurnListener } from '../../../../core/runtime/runtime.ts'
 import { toJobError } from '../../core/values.ts'
 import type { NextInput } from '../continuation/next-input.ts'
+import { Sections, withOuter } from '../exclusive/sections.ts'
 import type { ContinueOptions } from '../flow-types.ts'
 import { Subscribers } from '../races/subscribers.ts'
 import type { RunRules } from '../rule-types.ts'
@@ -68,6 +69,7 @@ export class Replay {
   readonly matcher: Matcher
   readonly turns: Turns
   readonly subscribers: Subscribers
+  readonly sections: Sections
   readonly calls: Map<string, Call> = new Map()
   readonly pending: Set<Call> = new Set()
   /** The worker drains these two lists: new and aborted calls, and the writes to store if the function matches the history. */
@@ -103,6 +105,7 @@ export class Replay {
     this.lastExecutedTurn = options.lastExecutedTurn
     this.matcher = new Matcher(history, options.isStrict)
     this.subscribers = new Subscribers(() => this.matcher.turn, options.rules)
+    this.sections = new Sections(this.matcher)
     this.turns = new Turns(options.runtime, options.about, (error) => this.#onThrow(error))
     this.turns.onActive = (isActive) => this.subscribers.setActive(isActive)
     this.#resolveInput = options.resolveInput
@@ -235,7 +238,8 @@ export class Replay {
   /** Registers a flow call. @throws the arguments are invalid, or the run has reached `callsMax`. */
   call(kind: CallKind, name: string, buildPlan: (key: string) => CallPlan): Promise<unknown> {
     const last = this.calls.get(this.matcher.lastKey(kind, name) ?? '')
-    if (last?.state === 'pending' && !last.plan.hasHandle && !this.subscribers.supersede(last)) {
+    const mayOverlap = kind === 'exclusive' || last?.plan.hasHandle
+    if (last?.state === 'pending' && !mayOverlap && !this.subscribers.supersede(last)) {
       throw new InvalidArgumentError(
         `${kind} "${name}" is still pending and was called again; ${adviceForRepeat(kind)}`,
       )
@@ -258,11 +262,14 @@ export class Replay {
     return new Promise((resolve, reject) => {
       const { turn } = this.matcher
       const runsCode = (kind === 'step' && (!record?.end || record.repeatsAfter)) || plan.compensate
+      const section = this.sections.current
+      if (plan.compensate) for (const one of withOuter(section)) one.hasUndo = true
       const call: Call = {
         key,
         kind,
         name,
         turn,
+        section,
         plan,
         state: 'pending',
         inContext: runsCode ? captureContinuation() : undefined,

@@ -9,6 +9,7 @@ import { checkInput } from '../../../transactions/steps/checked-input.ts'
 import { valueLengthMax } from '../../core/values.ts'
 import { readCurrentInput } from '../continuation/current-input.ts'
 import type { ReplayHost } from '../definition.ts'
+import { RunKeys } from '../exclusive/run-keys.ts'
 import { TimerLag } from '../fork/timer-lag.ts'
 import { LostWaits } from '../races/lost-waits.ts'
 import { findFinallySteps } from '../repair/finally-steps.ts'
@@ -27,6 +28,7 @@ export interface Execution {
   readonly replay: Replay
   readonly host: ExecutionHost
   readonly waits: Waits
+  readonly keys: RunKeys
   /** Only after a repair. */
   readonly reusedNames: ReusedNames | undefined
   /** Only in a fork that has copied a `flow.now()`. */
@@ -109,6 +111,7 @@ export async function startExecution(
     replay,
     host,
     waits,
+    keys: new RunKeys(replay),
     reusedNames,
     lag: history.fork?.lagMs === undefined ? undefined : new TimerLag(replay),
     children: new Set(),

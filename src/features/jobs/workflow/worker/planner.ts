@@ -113,8 +113,9 @@ export class Planner {
 
   /** @param beforeWork called before anything is started. */
   async plan(nowMs: number, beforeWork: () => void): Promise<void> {
-    const { replay, waits, lag } = this.#execution
+    const { replay, waits, keys, lag } = this.#execution
     const { claim } = this.#context
+    if (keys.isInUse) for (const call of keys.takeAdmitted()) this.todo.add(call)
     const isForward = replay.end === undefined && replay.stop === undefined
     if (isForward && lag && [...this.todo].some((call) => lag.isNewTimer(call))) {
       if (this.#journal.hasUnstored) return
@@ -123,6 +124,7 @@ export class Planner {
     const toStart: Call[] = []
     const children: Call[] = []
     const evaluate = (call: Call): void => {
+      if (call.kind === 'exclusive' || keys.holdsBack(call)) return
       if (call.kind === 'step') this.#evaluateStep(call, nowMs, toStart)
       else if (call.kind === 'child') (this.#shouldBeginChild(call) ? toStart : children).push(call)
       else if (call.kind === 'begin') this.#begins.add(call)

@@ -19,6 +19,7 @@ import type { TransactionSteps } from '../transactions/transaction-steps.ts'
 export interface RunContext extends ReplayedRun {
   readonly claim: Claim
   readonly meta: JobMeta
+  readonly ttlMs: number
   readonly deadlines: Deadlines
   readonly transactions: TransactionSteps
   /** Cleared once the steps that the last worker may have been running are recorded as interrupted. */

@@ -13,6 +13,7 @@ import { isolationMsAfter } from '../../core/worker/crash-isolation.ts'
 import { recordSkippedJob } from '../../core/worker/presence.ts'
 import { readVersion } from '../continuation/run-version.ts'
 import type { Definition } from '../definition.ts'
+import { startArbiterIfUsed } from '../exclusive/arbiter.ts'
 import { incompleteForkError, isIncompleteFork } from '../fork/fork-origin.ts'
 import { History } from '../replay/history.ts'
 import { createTransactionSteps } from '../transactions/transaction-steps.ts'
@@ -55,6 +56,7 @@ export function createRunner(
   /** Runs in which a step has made a flow call. Each check would run that step again, and this process has the same code. */
   const blocked = new Set<string>()
   const reportedAtMs = new Map<string, number>()
+  startArbiterIfUsed(node, ttlMs)
 
   /** Many runs can be skipped repeatedly for one cause, so each cause is reported once a minute. */
   async function skipRun(
@@ -136,6 +138,7 @@ export function createRunner(
       const context = {
         node,
         client,
+        ttlMs,
         deadlines,
         transactions,
         claim,

@@ -93,6 +93,12 @@ export class Segment {
       for (let conflicts = 0; claim.stopReason === undefined; ) {
         const exit = await this.#advance()
         if (exit === undefined) continue
+        const { keys } = this.#execution
+        if ((exit.kind === 'end' || exit.kind === 'continue') && keys.hasTickets) {
+          // The write may read a signal or a cancel, so the exit is chosen again.
+          await keys.releaseAll(this.#context, journal)
+          continue
+        }
         if (await this.#exit(exit, conflicts))
           return exit.kind === 'suspend' && !claim.isDraining ? this.#execution : undefined
         conflicts += 1
@@ -147,7 +153,7 @@ export class Segment {
     if (history.revision !== this.#execution.replay.revision) await this.#restart()
     const refusal = history.uncheckedSkip && (await checkSkip(context, history))
     if (refusal !== undefined) return { kind: 'park', parking: refusal }
-    const { replay, waits } = this.#execution
+    const { replay, waits, keys } = this.#execution
     const planner = this.#planner
     await replay.catchUp()
     if (replay.end?.kind === 'threw') await forgetHandledFailures(context, replay, replay.end.error)
@@ -179,6 +185,7 @@ export class Segment {
     if (!isParking) {
       if (this.#failIfTimedOut(nowMs)) return undefined
       this.#onEnd()
+      if (keys.isInUse && (await keys.reconcile(context, journal, nowMs))) return undefined
       await planner.plan(nowMs, () => this.#unpark(nowMs))
       this.#failIfFinal(nowMs)
     }
@@ -335,7 +342,7 @@ export class Segment {
 
   /** Nothing is in flight, and the function has caught up. @returns `undefined` if it has started something. */
   #chooseExit(nowMs: number): Exit | undefined | Promise<undefined> {
-    const { replay, waits } = this.#execution
+    const { replay, waits, keys } = this.#execution
     const { stop, end, matcher } = replay
     const planner = this.#planner
     if (planner.parking !== undefined) return { kind: 'park', parking: planner.parking }
@@ -351,10 +358,8 @@ export class Segment {
         : exitAtReturn(this.#context, replay, this.#result)
     if (end?.kind === 'continued') return { kind: 'continue', input: end.input, replay }
     if (planner.isYielding) return { kind: 'suspend', untilMs: nowMs, isYielding: true }
-    return {
-      kind: 'suspend',
-      untilMs: Math.min(waits.nextDueMs(), planner.nextCheckMs, this.#deadlineAtMs),
-    }
+    const checkAtMs = Math.min(planner.nextCheckMs, keys.nextRepeatMs(nowMs))
+    return { kind: 'suspend', untilMs: Math.min(waits.nextDueMs(), checkAtMs, this.#deadlineAtMs) }
   }
 
   /** Waits for the children that could be overtaken, and then starts the next compensation. */

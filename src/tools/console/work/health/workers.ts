@@ -3,7 +3,7 @@
  */
 
 import type { JobLease } from '../../../../core/ports/jobs/job-admin.ts'
-import type { JobName } from '../../../../core/ports/jobs/job-store.ts'
+import { type JobName, listUserNames } from '../../../../core/ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import {
   parseProcessName,
@@ -23,7 +23,7 @@ export async function listWorkers(node: HoldfastNode, name?: string): Promise<Wo
   const store = await findStore(node, 'jobs')
   const admin = store?.admin
   if (store === undefined || admin === undefined) return []
-  const names = (await store.names()).filter(
+  const names = (await listUserNames(store)).filter(
     (jobName) => name === undefined || jobName.name === name,
   )
   if (names.length === 0) return []

@@ -3,7 +3,12 @@
  */
 
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
-import type { JobKind, JobName, JobStore } from '../../../../core/ports/jobs/job-store.ts'
+import {
+  type JobKind,
+  type JobName,
+  type JobStore,
+  listUserNames,
+} from '../../../../core/ports/jobs/job-store.ts'
 import type { StoredJob, StoredStatus } from '../../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { isInvalidId } from '../../../../features/jobs/core/options.ts'
@@ -35,7 +40,7 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
   async function listContexts(): Promise<(ReadContext & JobName)[]> {
     const store = await findStore(node, 'jobs')
     if (store === undefined) return []
-    const names = (await store.names()).filter((item) => item.kind === kind)
+    const names = (await listUserNames(store)).filter((item) => item.kind === kind)
     const valuesOf = (name: string) => createJobValues(node.encryption, name, `${kind} "${name}"`)
     const nowMs = node.runtime.clock.wallMs()
     return names.map((item) => ({ ...item, store, nowMs, values: valuesOf(item.name) }))

@@ -2,7 +2,7 @@
  * Reads the history of one name, or the last hour of all names of a kind.
  */
 
-import type { JobKind } from '../../../../core/ports/jobs/job-store.ts'
+import { type JobKind, listUserNames } from '../../../../core/ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { readHistory, readLastHour } from '../../../../features/jobs/core/history/reader.ts'
 import { type HistoryQuery, toWorkHistory, type WorkHistory } from '../history.ts'
@@ -15,7 +15,9 @@ export async function readStoredHistory(
 ): Promise<WorkHistory[]> {
   const store = await findStore(node, 'jobs')
   if (store?.admin === undefined) return []
-  const names = (await store.names()).filter((item) => item.kind === kind).map((item) => item.name)
+  const names = (await listUserNames(store))
+    .filter((item) => item.kind === kind)
+    .map((item) => item.name)
   if (name === undefined ? names.length === 0 : !names.includes(name)) return []
   const nowMs = node.runtime.clock.wallMs()
   if (name !== undefined)

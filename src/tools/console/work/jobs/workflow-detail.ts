@@ -2,7 +2,7 @@
  * One workflow run: where it is, why it is parked, its timeline and its streams.
  */
 
-import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
+import { hasEnded, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { readJournal } from '../../../../features/jobs/core/job-client.ts'
 import { isParkedAtPivot } from '../../../../features/jobs/workflow/client/commands.ts'
@@ -12,6 +12,7 @@ import {
 } from '../../../../features/jobs/workflow/replay/entries.ts'
 import { History } from '../../../../features/jobs/workflow/replay/history.ts'
 import { readForkFacts } from '../runs/forks.ts'
+import { readKeys } from '../runs/keys.ts'
 import {
   childrenMax,
   deriveActivity,
@@ -78,10 +79,11 @@ export async function readWorkflowDetail(
     )
     const isCancelled = isCancelPending(history, job)
     const obstacle = findObstacle(snapshot, name, job)
+    const keys = hasEnded(job.status) ? undefined : await readKeys(node, history)
     const count = records.size + messages.size
     return {
       ...base,
-      facts: facts.map((fact) =>
+      facts: [...facts, ...(keys?.facts ?? [])].map((fact) =>
         fact.label === 'Version' && history.version
           ? { ...fact, text: `${history.version}` }
           : fact,
@@ -106,6 +108,7 @@ export async function readWorkflowDetail(
         parked !== undefined && difference === undefined && `Parked: ${parked.reason}`,
         version !== undefined &&
           `No live worker has version ${version}. Deploy that version again, so that the run can go on, or force its end.`,
+        ...(keys?.notes ?? []),
         ...timeline.flatMap(childNote).slice(0, 5),
         open.filter(({ child }) => child !== undefined).length > childrenMax &&
           `Only the last ${childrenMax} open children were looked up. The others are shown as pending.`,

@@ -71,8 +71,11 @@ export async function readSnapshot(
 /** Newest first. */
 export function listOpenCalls(history: History, run: StoredJob): CallRecord[] {
   if (hasEnded(run.status)) return []
+  // A fork or a resumed run waits again for a key that it had.
+  const isOpen = ({ key, end }: CallRecord): boolean =>
+    end === undefined || history.tickets.byCall.get(key)?.state === 'requested'
   return [...history.records.values()]
-    .filter((record) => record.end === undefined && record.kind !== 'begin')
+    .filter((record) => isOpen(record) && record.kind !== 'begin')
     .filter((record) => toCallView(history, record, false).status !== 'cancelled')
     .sort((a, b) => b.lastAt - a.lastAt)
 }
@@ -87,7 +90,7 @@ export function findLastEnded({ records }: History): RunPosition['last'] {
 
 export function describeCall(key: string): { readonly type: string; readonly label: string } {
   const { kind, name, number, isUndo } = parseCallKey(key)
-  const isNamed = kind === 'step' || kind === 'child' || kind === 'sleep'
+  const isNamed = kind === 'step' || kind === 'child' || kind === 'sleep' || kind === 'exclusive'
   return {
     type: isUndo ? 'compensation' : isNamed ? kind : 'wait',
     label: number === 1 ? name : `${name} #${number}`,
@@ -190,6 +193,7 @@ const waitStatuses: Readonly<Record<string, string>> = {
   signal: 'waiting-for-a-signal',
   request: 'waiting-for-a-request',
   any: 'waiting-for-a-signal-or-request',
+  exclusive: 'waiting-for-a-key',
 }
 /** A call with such a status explains a stuck run better than a newer call does. */
 const blockedStatuses = ['gone', 'parked', 'paused', needsWorker, 'retrying']

@@ -49,9 +49,9 @@ export function buildTimeline(
     // A cancel writes no end for the calls that it interrupts.
     const endedAtMs = call.endedAtMs ?? (call.status === 'cancelled' ? stoppedAtMs : undefined)
     const isOpen = call.status === 'running' || call.status === 'waiting'
-    const { status, dueAtMs = call.dueAtMs } = isOpen
-      ? callStatus(snapshot, name, run, record)
-      : call
+    const isHolding = call.kind === 'exclusive' && call.status === 'running'
+    const { status, dueAtMs = call.dueAtMs } =
+      isOpen && !isHolding ? callStatus(snapshot, name, run, record) : call
     const attemptList: WorkAttempt[] = call.errors.map(({ error: failed, ...times }) => ({
       ...times,
       status: 'failed',

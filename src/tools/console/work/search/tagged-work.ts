@@ -2,7 +2,7 @@
  * Finds the jobs and runs of a tag in all names, with the search of `allJobs`.
  */
 
-import type { JobKind } from '../../../../core/ports/jobs/job-store.ts'
+import { type JobKind, listUserNames } from '../../../../core/ports/jobs/job-store.ts'
 import type { JobTags } from '../../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { statusesByKind } from '../../../../features/jobs/core/job-client.ts'
@@ -25,7 +25,9 @@ export async function findTaggedWork(
   const store = await findStore(node, 'jobs')
   if (store === undefined) return []
   const query = toQuery('a search by tag', statusesByKind[kind], { tags, limit: newestMax })
-  const names = (await store.names()).flatMap((item) => (item.kind === kind ? item.name : []))
+  const names = (await listUserNames(store)).flatMap((item) =>
+    item.kind === kind ? item.name : [],
+  )
   const found = new Map<string, TaggedWork>()
   const countOf = (name: string) => countJobs({ store, names: [name] }, query)
   for await (const [name, count] of readNames(names, undefined, countOf))

@@ -188,3 +188,32 @@ test('names the last step of a run whose steps are too short to be stored before
   expect((await activities(workOf(node))).a).toMatchObject(expected)
   expect((await workOf(node).show('workflow', 'order', 'a')).activity).toMatchObject(expected)
 })
+
+test('shows the holder and the waiters of a key, and a deadlock', async ({ node }) => {
+  const order = workflow(node, 'order', {}, (isParent, flow) =>
+    flow.exclusive('stock', async () => {
+      await flow.waitForSignal('go')
+      if (isParent) await flow.run('child', order, false)
+    }),
+  )
+  await node.start()
+  for (const id of ['a', 'b', 'c']) await order.begin(true, { id }).then(() => pass(node, 500))
+  const work = workOf(node)
+  const keyFacts = async (id) =>
+    (await work.show('workflow', 'order', id)).facts
+      .filter(({ label }) => label.endsWith('stock'))
+      .map(({ label, text, link }) => `${label}: ${text ?? link.id}`)
+  const queue = ['Holder 1 of stock: a', 'Waiter 1 for stock: b', 'Waiter 2 for stock: c']
+  expect(await keyFacts('a')).toEqual(['Key stock: held by this run, with 2 waiting', ...queue])
+  expect(await keyFacts('c')).toEqual(['Key stock: this run is waiter 2 of 2', ...queue])
+  expect(await activities(work)).toMatchObject({
+    a: { status: 'waiting-for-a-signal' },
+    b: { status: 'waiting-for-a-key', type: 'exclusive', label: 'stock' },
+  })
+  const holder = await work.show('workflow', 'order', 'a')
+  expect(holder.timeline[0]).toMatchObject({ type: 'exclusive', status: 'running', isOpen: true })
+  expect(holder.notes).toEqual([])
+  await order.signal('a', 'go')
+  await pass(node, 1_000)
+  expect((await work.show('workflow', 'order', 'a')).notes[0]).toMatch(/^Deadlock over the key/)
+})

@@ -1,0 +1,247 @@
+/**
+ * Keeps the tickets of a run in line with its function: it requests the keys that sections need, and releases the others.
+ *
+ * An open section can lack its key, because a fork or a repair replays a grant that has been released since. The key is then
+ * requested again, and the calls of that section wait for it.
+ */
+import { StoreBusyError } from '../../../../core/errors/errors.ts'
+import { toJobError } from '../../core/values.ts'
+import { inBatches } from '../children/child-client.ts'
+import type { Call } from '../replay/call.ts'
+import { cleanupPrefix } from '../replay/entries.ts'
+import type { Replay } from '../replay/replay.ts'
+import type { Journal } from '../worker/journal.ts'
+import { type RunContext, retryWhileLeased } from '../worker/run-context.ts'
+import { startArbiter } from './arbiter.ts'
+import { getKeyStore, keyOf } from './key-store.ts'
+import { type Section, withOuter } from './sections.ts'
+import type { Ticket, Tickets } from './tickets.ts'
+
+/**
+ * A waiter repeats its request at doubling intervals within these times. That restores a request which a failover has lost,
+ * and starts an arbiter if all have stopped.
+ */
+const repeatMs = { from: 60_000, until: 86_400_000 } as const
+
+export class RunKeys {
+  readonly #replay: Replay
+  readonly #tickets: Tickets
+  readonly #heldBack = new Set<Call>()
+  /** The latest lease under which lost messages were repeated. */
+  #recoveredLease: string | undefined
+
+  constructor(replay: Replay) {
+    this.#replay = replay
+    this.#tickets = replay.history.tickets
+  }
+
+  get isInUse(): boolean {
+    const { open, lastReleased } = this.#tickets
+    return this.#replay.sections.byCall.size + open.size + lastReleased.length > 0
+  }
+
+  get hasTickets(): boolean {
+    return this.#tickets.open.size > 0
+  }
+
+  /** When a waiting run should wake although no answer has come. */
+  nextRepeatMs(nowMs: number): number {
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const { state, atMs, dueAtMs = 0 } of this.#tickets.open.values()) {
+      if (state !== 'requested') continue
+      const sinceMs = nowMs - (dueAtMs <= nowMs ? Math.max(atMs, dueAtMs) : atMs)
+      if (sinceMs < repeatMs.until)
+        nextMs = Math.min(nextMs, nowMs + Math.max(repeatMs.from, sinceMs))
+      if (dueAtMs > nowMs) nextMs = Math.min(nextMs, dueAtMs + repeatMs.from)
+    }
+    return nextMs
+  }
+
+  /** Whether the call must wait for the key of a section around it. `takeAdmitted` returns it later. */
+  holdsBack(call: Call): boolean {
+    if (!this.#mustWait(call)) return false
+    this.#heldBack.add(call)
+    return true
+  }
+
+  takeAdmitted(): Call[] {
+    const admitted = [...this.#heldBack].filter((call) => !this.#mustWait(call))
+    for (const call of admitted) this.#heldBack.delete(call)
+    return admitted
+  }
+
+  /** Call it when the function has caught up and matches its history. @returns whether it has written to the journal. */
+  async reconcile(context: RunContext, journal: Journal, nowMs: number): Promise<boolean> {
+    if (this.#recoveredLease !== context.claim.job.lease) await this.#recover(context, nowMs)
+    const requested: string[] = []
+    let hasAnswered = false
+    for (const section of this.#isForward ? this.#replay.sections.active : []) {
+      if (this.#isAbandoned(section)) continue
+      if (this.#deliverAnswer(section, journal, nowMs)) hasAnswered = true
+      else if (this.#lacksTicket(section))
+        requested.push(this.#request(context, section, journal, nowMs))
+    }
+    const unneeded = [...this.#tickets.open.values()].filter((ticket) => !this.#isNeeded(ticket))
+    if (!hasAnswered && requested.length + unneeded.length === 0) return false
+    await this.#release(context, journal, unneeded)
+    await sendRequests(
+      context,
+      requested.flatMap((id) => this.#tickets.open.get(id) ?? []),
+    )
+    return true
+  }
+
+  /** Call it last before the run ends or continues as new. */
+  releaseAll(context: RunContext, journal: Journal): Promise<void> {
+    return this.#release(context, journal, [...this.#tickets.open.values()])
+  }
+
+  get #isForward(): boolean {
+    return this.#replay.end === undefined && this.#replay.stop === undefined
+  }
+
+  /** It belongs to the function, in whose place the `onCancel` handlers now run. */
+  #isAbandoned(section: Section): boolean {
+    return section.isCleanup !== this.#replay.matcher.isCleanup
+  }
+
+  /** A cancelled run keeps its keys to the end, so its `onCancel` handlers enter them. */
+  #hasKey({ callKey, isCleanup, terms }: Section): boolean {
+    if (this.#tickets.byCall.get(callKey)?.state === 'granted') return true
+    if (!isCleanup) return false
+    return [...this.#tickets.open.values()].some(
+      (ticket) =>
+        ticket.state === 'granted' &&
+        keyOf(ticket) === terms.key &&
+        !ticket.call.startsWith(cleanupPrefix),
+    )
+  }
+
+  #isWithoutKey(innermost: Section | undefined): boolean {
+    for (const section of withOuter(innermost))
+      if (section.state === 'open' && !this.#hasKey(section)) return true
+    return false
+  }
+
+  #mustWait({ section, state }: Call): boolean {
+    return (
+      section !== undefined && state === 'pending' && this.#isForward && this.#isWithoutKey(section)
+    )
+  }
+
+  /** Nested keys are requested in their original order. */
+  #lacksTicket(section: Section): boolean {
+    const { callKey, state, outer } = section
+    if (this.#tickets.byCall.has(callKey) || this.#hasKey(section)) return false
+    const isAnswered = this.#replay.history.records.get(callKey)?.end !== undefined
+    return (state === 'open' || !isAnswered) && !this.#isWithoutKey(outer)
+  }
+
+  #isNeeded(ticket: Ticket): boolean {
+    const { sections, stop, end } = this.#replay
+    const section = sections.byCall.get(ticket.call)
+    if (ticket.state === 'refused' || ticket.state === 'void') return false
+    // A stopping run has yet to replay its `onCancel` handlers. Otherwise a deploy has removed the call.
+    if (section === undefined) return stop !== undefined
+    const isAbandoned = this.#isAbandoned(section)
+    const isGoingOn = this.#isForward && !isAbandoned
+    if (section.state === 'waiting') return isGoingOn
+    if (ticket.state === 'requested') return isGoingOn && section.state === 'open'
+    if (section.state === 'open') return true
+    const isFailing = isAbandoned || stop !== undefined || end?.kind === 'threw'
+    return (section.state === 'threw' && isFailing) || this.#hasStepsLeft(section)
+  }
+
+  /**
+   * A step that the ended function has left running still needs the key. So do its compensations while its error passes through
+   * the steps of a `catch` or `finally`, because only the end of those shows whether the run fails.
+   */
+  #hasStepsLeft(section: Section): boolean {
+    const mayCompensate = section.state === 'threw' && section.hasUndo
+    for (const call of this.#replay.pending) {
+      if (call.kind !== 'step' || this.#heldBack.has(call)) continue
+      if (mayCompensate && call.turn >= section.endTurn) return true
+      if ([...withOuter(call.section)].includes(section)) return true
+    }
+    return false
+  }
+
+  /** Ends the call of a waiting section as other calls end, so that a replay needs no tickets. */
+  #deliverAnswer(section: Section, journal: Journal, atMs: number): boolean {
+    const { callKey: key, terms } = section
+    if (this.#replay.history.records.get(key)?.end !== undefined) return false
+    if (this.#hasKey(section)) {
+      journal.add({ type: 'ended', key, atMs, status: 'completed' })
+      return true
+    }
+    if (this.#tickets.byCall.get(key)?.state !== 'refused') return false
+    const busy = new StoreBusyError(`the key "${terms.key}" stayed taken for ${terms.waitMs} ms`, {
+      details: { key: terms.key },
+    })
+    journal.add({
+      type: 'ended',
+      key,
+      atMs,
+      status: 'failed',
+      error: toJobError(busy, 'not-applied'),
+    })
+    return true
+  }
+
+  /** A section that has been entered waits for its key without a limit, because it can no longer throw `busy`. */
+  #request({ node }: RunContext, section: Section, journal: Journal, atMs: number): string {
+    const { callKey: call, terms, state } = section
+    const { calls, history } = this.#replay
+    const { permits, waitMs } = terms
+    const ticket = node.runtime.random.id('workflow-ticket')
+    const hasLimit = state === 'waiting' && waitMs !== undefined
+    const dueAtMs = hasLimit && (history.records.get(call)?.dueAtMs ?? atMs + Math.ceil(waitMs))
+    const due = dueAtMs === false ? {} : { dueAtMs }
+    if (state === 'waiting')
+      journal.add({
+        type: 'started',
+        key: call,
+        turn: (calls.get(call) as Call).turn,
+        atMs,
+        ...due,
+      })
+    journal.add({ type: 'ticket', ticket, event: 'requested', call, permits, atMs, ...due })
+    return ticket
+  }
+
+  /** The journal comes first, so that the run never counts on a key that it has given back. */
+  async #release(context: RunContext, journal: Journal, tickets: readonly Ticket[]): Promise<void> {
+    for (const { id } of tickets) journal.add({ type: 'ticket', ticket: id, event: 'released' })
+    await journal.sync()
+    await sendReleases(context, tickets)
+  }
+
+  /** The last worker may have been lost between an entry of the journal and its message. */
+  async #recover(context: RunContext, nowMs: number): Promise<void> {
+    const { node, claim, ttlMs } = context
+    const { open, lastReleased } = this.#tickets
+    const wasInterrupted = claim.job.attempt > 1
+    const isInDoubt = ({ state, atMs }: Ticket): boolean =>
+      state === 'requested' && (wasInterrupted || nowMs - atMs >= repeatMs.from)
+    this.#recoveredLease = claim.job.lease
+    await retryWhileLeased(context, () => startArbiter(node, ttlMs))
+    if (wasInterrupted) await sendReleases(context, lastReleased)
+    await sendRequests(context, [...open.values()].filter(isInDoubt))
+  }
+}
+
+async function sendRequests(context: RunContext, tickets: readonly Ticket[]): Promise<void> {
+  const store = getKeyStore(context.node)
+  await inBatches(tickets, (ticket) => {
+    const { id, permits, atMs, dueAtMs } = ticket
+    const request = { ...context.about, ticket: id, permits, atMs, ...(dueAtMs && { dueAtMs }) }
+    return retryWhileLeased(context, () => store.send(keyOf(ticket), { type: 'request', request }))
+  })
+}
+
+async function sendReleases(context: RunContext, tickets: readonly Ticket[]): Promise<void> {
+  const store = getKeyStore(context.node)
+  await inBatches(tickets, (ticket) =>
+    retryWhileLeased(context, () => store.release(context.about, ticket)),
+  )
+}

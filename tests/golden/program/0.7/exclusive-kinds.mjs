@@ -1,0 +1,40 @@
+/** The keys of `flow.exclusive`. See `../store-kinds.mjs` for the form. */
+import { workflow } from 'holdfast/jobs'
+import { decadesMs } from '../0.3/shared.mjs'
+import { until } from '../waiting.mjs'
+
+const ids = ['holder', 'second', 'third']
+
+export const kinds = {
+  'workflows that hold and await a key': {
+    needs: ['jobs'],
+    expected: ['released', 'second', 'third', 'newcomer'],
+    define({ node }) {
+      const log = []
+      const turns = workflow(node, 'turn', { retainMs: decadesMs, ttlMs: 5_000 }, (_, flow) =>
+        flow.exclusive('till', async () => {
+          if (flow.id === 'holder') await flow.waitForSignal('go')
+          else await flow.step('enter', () => void log.push(flow.id))
+        }),
+      )
+      async function queue(id) {
+        await turns.begin(null, { id })
+        // A run is suspended only after its request is in the queue.
+        await until(async () => (await turns.find(id)).steps.length >= (id === 'holder' ? 2 : 1))
+        await until(async () => (await turns.stats()).inFlight === 0)
+      }
+      return {
+        async write() {
+          for (const id of ids) await queue(id)
+        },
+        async read() {
+          await queue('newcomer')
+          log.push('released')
+          await turns.signal('holder', 'go', null)
+          await turns.wait('newcomer')
+          return log
+        },
+      }
+    },
+  },
+}
