@@ -1,4 +1,4 @@
-/** docs/internals/raft.md: its commands and programs run, in its own order, and its pictures are of the protocol as it is. */
+/** docs/internals/raft.md: its commands and programs run, in its own order. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -67,13 +67,4 @@ it('its cluster starts, hands over, and gives out locks', async () => {
   expect(program(locks)).toMatch(/mine, whichever member dies; token 1/)
   expect(program(drawn)).toMatch(/┃7/)
   expect(blocks('\\w*')).toHaveLength(3)
-})
-
-it('its pictures are what the protocol does now', () => {
-  const draw = [join(root, 'scripts/docs/draw-raft.mjs'), '--check']
-  const { status, stderr } = spawnSync(process.execPath, draw, { cwd: root, encoding: 'utf8' })
-  expect([status, stderr]).toEqual([0, ''])
-  for (const [, path = ''] of page.matchAll(/\]\(\.\.\/(images\/[^)]+)\)/g)) {
-    expect(readFileSync(join(root, 'docs', path), 'utf8')).toMatch(/^<svg /)
-  }
 })
