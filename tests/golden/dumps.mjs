@@ -2,7 +2,7 @@
  * Portable dumps of a store, as gzipped JSON.
  *
  * A server's clock cannot be set, so `load` moves the expiry of records and cache entries forward by the age of the dump. Leases and due
- * times are left to pass, as after an outage. Nothing else is changed.
+ * times are left to pass, as after an outage. With `keepsLeases`, those whose holders the reader checks are extended. Nothing else is changed.
  */
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -61,6 +61,11 @@ async function dumpMariadbDatabase(rows) {
 
 const hasCache = (schema) => /\bholdfast_cache\b/.test(schema)
 
+/** The leases of `program/0.6/coordination-kinds.mjs`. Their waiters, gates and sessions are left to expire. */
+const checkedLeases = ':(waiters|lifts|resizers):(lock|read-write|semaphore|election)/'
+const checkedRedisKeys = new RegExp(`${checkedLeases}[^}]*\\}(:notes)?$`)
+const dayMs = 86_400_000
+
 const engines = {
   // Its member runs on the reader's clock.
   cluster: files,
@@ -97,6 +102,13 @@ const engines = {
       await runSql(store, `UPDATE holdfast_record SET expires = expires + ${age}`)
       if (hasCache(sql)) await runSql(store, `UPDATE holdfast_cache SET ends = ends + ${age}`)
     },
+    extendLeases: (store, untilMs) =>
+      runSql(
+        store,
+        `UPDATE holdfast_lease SET until = to_timestamp(${untilMs / 1_000}),
+          holders = (SELECT jsonb_object_agg(key, jsonb_set(value, '{1}', '${untilMs}')) FROM jsonb_each(holders))
+        WHERE name ~ '${checkedLeases}'`,
+      ),
   },
   mariadb: {
     async dump({ address }) {
@@ -124,6 +136,11 @@ const engines = {
           `UPDATE holdfast_cache SET ends = ends + ${ageMs}, row_ends = row_ends + ${ageMs}`,
         )
     },
+    extendLeases: (store, untilMs) =>
+      runSql(
+        store,
+        `UPDATE holdfast_lease_holder SET ends = ${untilMs} * 1000 WHERE name REGEXP '${checkedLeases}'`,
+      ),
   },
   redis: {
     async dump({ address }) {
@@ -146,6 +163,17 @@ const engines = {
       }
       client.disconnect()
     },
+    async extendLeases({ address }, untilMs, entries) {
+      const client = new Redis(address.url)
+      for (const [key, , bytes] of entries.filter(([key]) => checkedRedisKeys.test(key))) {
+        // The key may have expired since `load`.
+        await client.restore(key, untilMs, Buffer.from(bytes, 'base64'), 'REPLACE', 'ABSTTL')
+        if ((await client.type(key)) !== 'zset') continue
+        for (const member of await client.zrange(key, 0, -1))
+          await client.zadd(key, untilMs, member)
+      }
+      client.disconnect()
+    },
   },
 }
 
@@ -162,10 +190,17 @@ export async function saveDump(version, store, written) {
   fs.writeFileSync(file, gzipSync(JSON.stringify({ ...written, data }), { level: 9 }))
 }
 
-/** @returns what the reader needs. */
-export async function loadDump(version, store) {
+/**
+ * @param options.keepsLeases asks for the leases that the reader checks to be still held. Only a server can do that, because a
+ * reboot ends the leases of a file.
+ * @returns what the reader needs.
+ */
+export async function loadDump(version, store, { keepsLeases = false } = {}) {
   const bytes = fs.readFileSync(dumpFile(version, store.engine))
   const { data, facts, writtenAtMs } = JSON.parse(gunzipSync(bytes))
-  await engines[store.engine].load(store, data, Math.max(0, Date.now() - writtenAtMs))
-  return { facts, writtenAtMs }
+  const { load, extendLeases } = engines[store.engine]
+  await load(store, data, Math.max(0, Date.now() - writtenAtMs))
+  const areLeasesHeld = keepsLeases && extendLeases !== undefined
+  if (areLeasesHeld) await extendLeases(store, Date.now() + dayMs, data)
+  return { facts, writtenAtMs, areLeasesHeld }
 }

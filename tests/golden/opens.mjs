@@ -8,7 +8,7 @@ export const opens = (version, engine) => [
   async ({ expect, onTestFinished }) => {
     const store = await newStore(engine)
     onTestFinished(store.stop)
-    const written = await loadDump(version, store)
+    const written = await loadDump(version, store, { keepsLeases: true })
     expect(await runProgram(project, 'read', store, written)).toEqual(expectedOf(written.facts))
   },
 ]

@@ -13,7 +13,7 @@ import { isAtLeast, kindsOf } from './kinds.mjs'
 const [mode, file] = process.argv.slice(2)
 const request = readFileSync(file, 'utf8')
 const { engine, address, options, webhookPort, only } = JSON.parse(request)
-const { release, facts: written, writtenAtMs } = JSON.parse(request)
+const { release, facts: written, writtenAtMs, areLeasesHeld } = JSON.parse(request)
 
 // The reader's clock starts a minute after the writer stopped, so old dumps do not age.
 const offsetMs = writtenAtMs === undefined ? 0 : Math.min(0, writtenAtMs + 60_000 - Date.now())
@@ -46,6 +46,7 @@ const context = {
   reopen,
   own,
   webhookPort,
+  areLeasesHeld,
 }
 
 const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not, lastWriter }]) =>

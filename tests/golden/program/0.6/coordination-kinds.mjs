@@ -1,7 +1,8 @@
 /**
- * Locks, semaphores, elections and rules. See `../store-kinds.mjs` for the form. No lease outlasts a dump, and tokens follow the
- * clock. So the kinds of waiters, permits and leaders only show that what a crashed process has left blocks nobody.
+ * Locks, semaphores, elections and rules. See `../store-kinds.mjs` for the form. Tokens follow the clock, so they would
+ * also grow on an empty store. With `areLeasesHeld`, the reader therefore first finds the writer's leases, and evicts them.
  */
+import assert from 'node:assert/strict'
 import { dynamicRules } from 'holdfast'
 import { election, fence, lock, readWriteLock, semaphore } from 'holdfast/coordination'
 import { policy, timeout } from 'holdfast/resilience'
@@ -17,6 +18,13 @@ const holdersOf = async (locks, key) => (await locks.inspect(key)).holders
 /** The Raft cluster does not list its waiters. */
 const hasWaiter = (locks, key) =>
   until(async () => (await locks.inspect(key)).waiters?.length !== 0)
+
+/** Checks that the holders with these tokens keep others out, and then ends their leases. */
+async function evictHolders(locks, key, tokens) {
+  assert.deepEqual(tokensOf(await holdersOf(locks, key)), tokens)
+  assert.equal(await locks.tryAcquire(key), undefined)
+  await locks.evict(key)
+}
 
 export const kinds = {
   // The reader's token is rejected only if its key has the same stored form.
@@ -51,7 +59,7 @@ export const kinds = {
   'waiters with priority, and the records of their waits': {
     ...withWaitQueues,
     expected: [true, true, true, true],
-    define({ newNode }, facts) {
+    define({ newNode, areLeasesHeld }, facts) {
       function define() {
         const node = newNode({ namespace: 'waiters' })
         const plain = lock(node, 'plain', { ttlMs, reentrant: true })
@@ -77,15 +85,22 @@ export const kinds = {
           await until(async () => (await leases.inspection.list('lock-wait/')).names.length > 0)
           return tokensOf(held)
         },
-        read: async () =>
-          haveGrown([...(await acquireEach(shared.write)), await plain.acquire('a')], facts),
+        async read() {
+          if (areLeasesHeld) {
+            await evictHolders(plain, 'b', [facts[0]])
+            await evictHolders(fair, 'b', [facts[1]])
+            await evictHolders(shared.write, 'b', [facts[2]])
+            await evictHolders(plain, 'a', [facts[3]])
+          }
+          return haveGrown([...(await acquireEach(shared.write)), await plain.acquire('a')], facts)
+        },
       }
     },
   },
   'semaphores with several permits for one call': {
     ...withWaitQueues,
     expected: [true, true, true],
-    define({ newNode }, facts) {
+    define({ newNode, areLeasesHeld }, facts) {
       const define = () => semaphore(newNode({ namespace: 'lifts' }), 'load', { permits: 3, ttlMs })
       const load = define()
       return {
@@ -97,6 +112,7 @@ export const kinds = {
           return tokensOf(await holdersOf(load, 'left'))
         },
         async read() {
+          if (areLeasesHeld) await evictHolders(load, 'left', facts)
           await load.acquire('left', { count: 3 })
           return (await holdersOf(load, 'left')).map(({ token }) => token > BigInt(facts[0]))
         },
@@ -106,7 +122,7 @@ export const kinds = {
   'leaders and instances that crashed': {
     needs: ['leases', 'registry'],
     expected: { hasTokenGrown: true, addresses: ['127.0.0.1:2'] },
-    define({ newNode, mode }, facts) {
+    define({ newNode, mode, areLeasesHeld }, facts) {
       const node = newNode({ namespace: 'resizers' })
       const [address, leading] = [`127.0.0.1:${mode === 'write' ? 1 : 2}`, gate('write')]
       let token
@@ -122,6 +138,12 @@ export const kinds = {
       return {
         write: () => isSettled().then(() => ({ token: String(token) })),
         async read() {
+          if (areLeasesHeld) {
+            const leases = await node.port('leases')
+            assert.deepEqual(tokensOf(await leases.read('election/billing')), [facts.token])
+            assert.equal(token, undefined)
+            await leases.inspection.evict('election/billing')
+          }
           await isSettled()
           return { hasTokenGrown: token > BigInt(facts.token), addresses: addresses() }
         },
