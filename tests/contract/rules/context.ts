@@ -2,7 +2,7 @@
  * Rule 1. A callback sees the async context of the call that it serves, or none. Never that of another request.
  */
 import { lock } from '../../../src/api/coordination.ts'
-import { check, names, pause, watch } from '../harness/checks.ts'
+import { check, names, patienceMs, pause, succeeds, watch } from '../harness/checks.ts'
 import type { Rule } from '../harness/plan.ts'
 import { request, type Scene } from '../harness/scene.ts'
 
@@ -49,16 +49,25 @@ export const context: Rule = {
     locks: {
       applies: (probe) => probe.callback === 'worker',
       async run(scene) {
-        const own = await scene.start()
+        const own = await scene.define()
         const orders = lock(own.node, 'contract-order', { reentrant: true })
-        let hasEntered = false
-        scene.behave = () =>
-          orders
-            .run('a', () => (hasEntered = true), { waitMs: 0 })
-            .catch((error) => error.code === 'busy' || Promise.reject(error))
-        // The first operation may start the worker, and the second finds it idle.
-        for (const id of ['cold', 'warm']) await orders.run('a', () => own.complete(id))
-        check(!hasEntered, 'a worker entered the reentrant lock of the call that gave it the work')
+        const outcomes = new Map<string, unknown>()
+        scene.behave = async ({ id }) => {
+          const trying = orders.run('a', () => 'entered', { waitMs: 0 })
+          const outcome = await trying.catch((error) => error.code)
+          // A repeated callback may come after the lock was released.
+          if (!outcomes.has(id)) outcomes.set(id, outcome)
+        }
+        // A worker could inherit the lock from the call that starts it, or from the one that wakes it.
+        await orders.run('a', async () => {
+          await succeeds(own.node.start(), 'node.start()', 3 * patienceMs)
+          await own.complete('cold')
+        })
+        await orders.run('a', () => own.complete('warm'))
+        for (const id of ['cold', 'warm']) {
+          const outcome = outcomes.get(id)
+          check(outcome === 'busy', `a ${id} worker got "${outcome}" from the lock of its caller`)
+        }
       },
     },
   },
