@@ -5,6 +5,8 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { searchIndex } from '../../../src/api/data.ts'
 import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { createChangeLog } from '../../../src/features/table-changes/change-log.ts'
+import { createQueries } from '../../../src/features/table-changes/tables.ts'
 import { checkServer } from '../../../src/tools/cli/doctor/server.ts'
 import { checkTablesInFile } from '../../../src/tools/cli/doctor/tables.ts'
 import { createTable, define, eventually, type Place, startPrices } from './fixture.ts'
@@ -201,6 +203,29 @@ export function serverCases(place: Place): void {
     await tx.query('COMMIT')
     tx.release()
     await eventually(() => prices.get(1)).toBe(1)
+  })
+
+  it('keeps a late commit whose row lies between the rows of the last batch', async () => {
+    const { node } = await startPrices(place, await createTable(place))
+    const queries = createQueries(node.runtime, await node.port('database'))
+    // No follower reads this feed, so the test decides when a batch is appended.
+    const log = createChangeLog(queries, 'late', () => 'batch')
+    const keysAfter = async (head: number) =>
+      (await log.append(head))?.changes.map(({ key }) => key[0])
+    const table = node.databaseSchema
+      ? `"${node.databaseSchema}".holdfast_change`
+      : 'holdfast_change'
+    const change = (key: number) =>
+      `INSERT INTO ${table} (feed, new_key) VALUES ('late', '[${key}]')`
+    const tx = await place.connect()
+    onTestFinished(() => tx.release())
+    await place.run(change(1))
+    await tx.query('BEGIN')
+    await tx.query(change(2))
+    await place.run(change(3))
+    const batch = await keysAfter(0)
+    await tx.query('COMMIT')
+    expect([batch, await keysAfter(1)]).toEqual([[1, 3], [2]])
   })
 
   it('lets writers go on after the key column is renamed, and resets for their rows', async () => {

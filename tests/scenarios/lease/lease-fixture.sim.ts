@@ -74,6 +74,8 @@ export interface Connection {
   isDown: boolean
   /** How many of the next answers of a method get lost after the request took effect. */
   readonly lost: Partial<Record<Method, number>>
+  /** How many of the next requests of a method get lost on their way. The caller cannot tell that from a lost answer. */
+  readonly dropped: Partial<Record<Method, number>>
   /** Answers of a method are held back until this resolves. */
   readonly held: Partial<Record<Method, Promise<void>>>
   /** Every request that arrived, in order. */
@@ -81,12 +83,17 @@ export interface Connection {
 }
 
 function badConnection(): Connection {
-  return { isDown: false, lost: {}, held: {}, arrived: [] }
+  return { isDown: false, lost: {}, dropped: {}, held: {}, arrived: [] }
 }
 
 function behind(store: LeaseStore, connection: Connection): LeaseStore {
   async function through<Value>(method: Method, request: () => Promise<Value>): Promise<Value> {
     if (connection.isDown) throw new UnavailableError('the store is out of reach')
+    const drops = connection.dropped[method] ?? 0
+    if (drops > 0) {
+      connection.dropped[method] = drops - 1
+      throw new OutcomeUnknownError('the request got lost')
+    }
     connection.arrived.push(method)
     const result = await request()
     await connection.held[method]

@@ -146,6 +146,21 @@ describe('waiting', () => {
   )
 
   it(
+    'LK-5: a hand-over whose request was lost frees the name before the lease expires',
+    withLeases(async ({ holder, store, runtime, connection }) => {
+      const first = await holder.acquire(name)
+      const waiting = holder.acquire(name)
+      const startMs = runtime.clock.monotonicMs()
+      connection.dropped.release = 1
+      expect(await first.release()).toBe(true)
+      const next = await waiting
+      expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(ttlMs / 3)
+      expect(await store.read(name)).toMatchObject([{ token: next.token }])
+      await next.release()
+    }),
+  )
+
+  it(
     'LX-2: a process has as many permits as there are, and asks for one at a time',
     withLeases(
       async ({ holder, another, passMs }) => {

@@ -60,6 +60,31 @@ describe('outbox', () => {
     }),
   )
 
+  it(
+    'OB-4: no message of a key overtakes one whose send has failed, and other keys go on',
+    withDatabase(async ({ node, database }) => {
+      const orders = queue(node, 'orders')
+      const { send } = orders
+      const stored: unknown[] = []
+      let isBlocked = true
+      orders.send = async (payload, options) => {
+        if (isBlocked && payload === 'a2') throw new UnavailableError('the queue is out of reach')
+        stored.push(payload)
+        return send(payload, options)
+      }
+      const mail = outbox(node, 'mail')
+      await node.start()
+      database.transact((tx) => {
+        for (const id of ['a1', 'a2', 'a3', 'b1']) mail.send(tx, orders, id, { id, key: id[0] })
+      })
+      await sleep(node.runtime.timers, 1_000)
+      expect(stored.toSorted()).toEqual(['a1', 'b1'])
+      isBlocked = false
+      await sleep(node.runtime.timers, 60_000)
+      expect(stored.slice(2)).toEqual(['a2', 'a3'])
+    }),
+  )
+
   it('OB-4, SC-5: no message overtakes one whose secret the relay lacks', async () => {
     const database = userDatabase()
     const options = { database: sqlite(database as never), secrets: ['a'.repeat(32)] }
