@@ -3,10 +3,12 @@
  * read and not yet written would miss that. So the mover writes each page under the broadcast lock, shared, and only if no such
  * broadcast has passed since it read the page.
  */
+
 import { UnavailableError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
+import { quoteNames } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
-import { query, quoteNames } from '../resharding/schema/engine.ts'
+import { query } from '../database/shard.ts'
 import type { Change } from './recording/events.ts'
 import { changesReferredValue, isSameName, type Reference, readReferences } from './references.ts'
 import type { Rewrites } from './snapshot.ts'

@@ -1,13 +1,14 @@
 /** A broadcast's triggers and cascades write sharded rows in each database. These checks keep every such row in its shard. */
+
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Shard, Steps } from '../database/shard.ts'
+import { query } from '../database/shard.ts'
 import { violationError } from '../guard/errors.ts'
 import { listSeparator, readVariable } from '../guard/settings.ts'
 import type { Router } from '../map/router.ts'
 import { canonicalKey, keySeparator } from '../map/shard-key.ts'
 import type { ShardSet } from '../map/shard-map.ts'
-import { query } from '../resharding/schema/engine.ts'
 import type { Change } from './recording/events.ts'
 import { everyRow, hasMatch, isSameName, type Reference } from './references.ts'
 import { literalOf } from './replay/statements.ts'

@@ -2,11 +2,12 @@
 
 import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
+import { findColumns } from '../database/catalog.ts'
 import type { Dialect, Row } from '../database/dialects.ts'
+import { quoteNames, textLiteral } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
+import { query } from '../database/shard.ts'
 import type { ShardSet } from '../map/shard-map.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
-import { query, quoteNames } from '../resharding/schema/engine.ts'
 import type { Change } from './recording/events.ts'
 import { selectLatest } from './rows.ts'
 
@@ -88,14 +89,6 @@ export function* readReferences({ dialect }: Shard, tables: readonly string[]): 
   return [...references.values()]
 }
 
-const nullableColumnsSql = {
-  postgres:
-    'SELECT attname AS name FROM pg_attribute WHERE attrelid = to_regclass(quote_ident(?)) AND NOT attnotnull',
-  mysql:
-    "SELECT column_name AS name FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = ? AND is_nullable = 'YES'",
-  sqlite: 'SELECT name FROM pragma_table_info(?) WHERE NOT "notnull"',
-}
-
 /** Returns the nullable columns with which these tables refer to each other. */
 export function* readOptionalReferences(
   shard: Shard,
@@ -105,10 +98,9 @@ export function* readOptionalReferences(
   for (const { child, columns } of yield* readReferences(shard, tables)) {
     const table = tables.find((name) => isSameName(name, child))
     if (table === undefined) continue
-    const { rows } = yield shard.sql(nullableColumnsSql[shard.dialect.name], table)
+    const nullable = (yield* findColumns(shard, table)).filter(({ isNullable }) => isNullable)
     for (const column of columns)
-      if (rows.some(({ name }) => isSameName(column, textOf(name))))
-        optional.push({ table, column })
+      if (nullable.some(({ name }) => isSameName(column, name))) optional.push({ table, column })
   }
   return optional
 }

@@ -4,9 +4,9 @@ import { ConfigurationError, LimitExceededError } from '../../../core/errors/err
 import { textOf } from '../../../core/sql/join/runner.ts'
 import { type Column, findColumns, readCatalog, readPrimaryKey } from '../database/catalog.ts'
 import type { Statement } from '../database/dialects.ts'
+import { escapeForCondition, tupleSql } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
-import { escapeForCondition, tupleSql } from '../resharding/rows/row-sql.ts'
-import { query } from '../resharding/schema/engine.ts'
+import { query } from '../database/shard.ts'
 import { engines } from '../resharding/schema/schema.ts'
 
 export interface TableCopy {

@@ -5,6 +5,7 @@
  * The final rows do not show how they came about. So there is one rule: a copy must not cascade into sharded rows, unless the
  * source is known to have made just that change.
  */
+
 import {
   ConfigurationError,
   InvalidArgumentError,
@@ -12,10 +13,10 @@ import {
 } from '../../../core/errors/errors.ts'
 import { findColumns } from '../database/catalog.ts'
 import type { Shard, Steps } from '../database/shard.ts'
+import { query } from '../database/shard.ts'
 import { digestOf } from '../guard/settings.ts'
 import type { ShardSet } from '../map/shard-map.ts'
 import { readPosition } from '../migrate/journal.ts'
-import { query } from '../resharding/schema/engine.ts'
 import type { Change, Image } from './recording/events.ts'
 import {
   changesReferredValue,

@@ -2,9 +2,11 @@
  * A broadcast in the transaction of its source. That locks the state, so broadcasts run one at a time, and stores the events with its
  * commit. It commits only once every copy has the previous version, so the log needs no older events.
  */
+
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
-import { type Shard, type Steps, shardError } from '../database/shard.ts'
+import { textLiteral } from '../database/literals.ts'
+import { query, type Shard, type Steps, shardError } from '../database/shard.ts'
 import {
   guardSetting,
   guardValues,
@@ -16,8 +18,6 @@ import {
 import { setVariables } from '../guard/transaction.ts'
 import type { Router } from '../map/router.ts'
 import type { ShardSet } from '../map/shard-map.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
-import { query } from '../resharding/schema/engine.ts'
 import { eventColumns, type RowEvent, toEvent } from '../row-log/log.ts'
 import { hasHiddenCascade } from './moving.ts'
 import { requireKeptKeys, requireOwnKeys } from './placement.ts'

@@ -2,10 +2,11 @@
  * Makes the copies in a database equal to given rows. It writes only the rows that differ, with foreign keys enforced, so each
  * database restricts or cascades for its own sharded rows.
  */
+
 import { ConfigurationError, outcomeOf } from '../../../core/errors/errors.ts'
-import { type Shard, type Steps, shardError } from '../database/shard.ts'
-import { escapeForCondition, insertSql } from '../resharding/rows/row-sql.ts'
-import { query } from '../resharding/schema/engine.ts'
+import { escapeForCondition } from '../database/literals.ts'
+import { query, type Shard, type Steps, shardError } from '../database/shard.ts'
+import { insertSql } from '../resharding/rows/row-sql.ts'
 import { isSameName, readOptionalReferences } from './references.ts'
 import { formatShape, hasSameRows, readCopy, type TableCopy } from './rows.ts'
 

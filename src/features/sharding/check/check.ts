@@ -2,11 +2,12 @@
  * The check of the schema. It is closed: it allows what is known to work in several databases, and reports everything else. The
  * rules are a pure function of the catalogs and the definition.
  */
+
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 import { readUniqueness } from '../guard/uniqueness.ts'
 import type { ShardSet } from '../map/shard-map.ts'
-import { groupBy } from '../resharding/schema/engine.ts'
+import { groupBy } from '../sql/list.ts'
 import { readSchemaCatalog, type SchemaCatalog } from './catalog/catalog.ts'
 import { schemaGraph } from './code/walk.ts'
 import { codeFindings, foreignKeyFindings } from './code-findings.ts'

@@ -48,12 +48,16 @@ function reportOpaqueCode(flag: Flag, start: Code, { bodies, unknown }: Reach): 
       `grant ${privilege}, ${reviewed}`,
     )
   const forRoutines = 'SHOW_ROUTINE (on MariaDB, SELECT on mysql.proc)'
+  const privileges: Partial<Record<Code['kind'], string>> = {
+    function: forRoutines,
+    view: 'SHOW VIEW',
+  }
   for (const name of unknown) grant(name, forRoutines)
   for (const [code, { isDynamic, words }] of bodies) {
     const { name, kind, language } = code
-    const [target, where] = code === start ? ['', ''] : [name, ` in ${name}`]
-    if (code.body === null)
-      grant(name, kind === 'function' ? forRoutines : kind === 'view' ? 'SHOW VIEW' : 'TRIGGER')
+    const target = code === start ? '' : name
+    const where = target && ` in ${target}`
+    if (code.body === null) grant(name, privileges[kind] ?? 'TRIGGER')
     if (language) {
       const effect = `runs ${name}, whose language ${language} cannot be checked`
       flag('unreadable-code', name, effect, `write it in SQL or PL/pgSQL, ${reviewed}`)
@@ -177,8 +181,10 @@ export function codeFindings(
 /** Those between sharded tables are allowed, because a resharding checks that they link only rows of one key. */
 export function foreignKeyFindings({ objects, resolve }: SchemaGraph): SchemaFinding[] {
   return objects.references.flatMap((reference): SchemaFinding[] => {
-    const [child, parent] = [resolve(reference.child), resolve(reference.parent)]
-    const [table, other] = [nameOf(child), nameOf(parent)]
+    const child = resolve(reference.child)
+    const parent = resolve(reference.parent)
+    const table = nameOf(child)
+    const other = nameOf(parent)
     const kind = 'foreign-key'
     const id = findingId(kind, `${table}.${reference.columns}`, other)
     if (isSharded(parent) && !isSharded(child)) {

@@ -2,9 +2,10 @@
  * The rules for sequences and AUTO_INCREMENT. Each database counts by itself. A resharding advances the target's counters, so the
  * numbers of one key keep growing. Numbers that must be unique across keys also need an offset for each database.
  */
+
 import type { Definition } from '../definition.ts'
 import { type Counter, type CounterPair, rangeMin, rivalCounters } from '../guard/uniqueness.ts'
-import { groupBy } from '../resharding/schema/engine.ts'
+import { groupBy } from '../sql/list.ts'
 import type { SchemaCatalog } from './catalog/catalog.ts'
 import { sequenceUses } from './code/draws.ts'
 import type { SchemaGraph } from './code/walk.ts'

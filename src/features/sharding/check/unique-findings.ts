@@ -107,15 +107,20 @@ export function uniqueFindings(
     if (severity === undefined) return []
     const table = owner.logical
     const kind = isPrimary ? 'primary-key' : 'unique-index'
-    const second = `add a second unique index on (${columns}), which the pool checks`
-    const other = hasPool && isPrimary ? second : `add ${missing} to it`
+    const subject = `the ${isPrimary ? 'primary key' : 'unique index'} of ${table} (${columns})`
+    const unaided = hasPool && !isPrimary ? ', and the pool cannot check it' : ''
+    const example = `${table}.${columnsOf(graph, index)[0]?.name ?? 'column'}`
+    const otherRemedy =
+      hasPool && isPrimary
+        ? `add a second unique index on (${columns}), which the pool checks`
+        : `add ${missing} to it`
     return {
       id: findingId(kind, `${table}.${columns}`),
       kind,
       severity,
       table,
-      problem: `the ${isPrimary ? 'primary key' : 'unique index'} of ${table} (${columns}) lacks ${missing}${hasPool && !isPrimary ? ', and the pool cannot check it' : ''}, so another shard would accept the same value`,
-      remedy: `list "${table}.${columnsOf(graph, index)[0]?.name ?? 'column'}" in generatedIds if its values never repeat, or ${other}`,
+      problem: `${subject} lacks ${missing}${unaided}, so another shard would accept the same value`,
+      remedy: `list "${example}" in generatedIds if its values never repeat, or ${otherRemedy}`,
     }
   })
 }

@@ -1,9 +1,4 @@
-/**
- * SQL dialects: what differs between Postgres, MariaDB and SQLite for shards.
- *
- * Rows travel between databases as SQL literals and never as JavaScript values, which would lose microseconds, the
- * digits of large numbers, and types.
- */
+/** SQL dialects: what differs between Postgres, MySQL and SQLite for shards. */
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import type { SqlValue } from '../../../core/runtime/sql.ts'
 import { runSync, type SyncSqlite } from '../../../core/runtime/sqlite/sqlite.ts'
@@ -120,9 +115,9 @@ async function queryPostgresLiterals(
 }
 
 /** `quote` ends a text at its first zero byte. */
-const sqliteLiteral = (column: string): string =>
+export const sqliteLiteral = (column: string): string =>
   `CASE WHEN typeof(${column}) = 'text' AND instr(CAST(${column} AS BLOB), x'00')
-   THEN 'CAST(' || quote(CAST(${column} AS BLOB)) || ' AS TEXT)' ELSE quote(${column}) END`
+     THEN 'CAST(' || quote(CAST(${column} AS BLOB)) || ' AS TEXT)' ELSE quote(${column}) END`
 
 export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
   postgres: {

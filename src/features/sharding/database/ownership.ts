@@ -208,12 +208,18 @@ export function logWrite(
   return sql(`${insert} (?, ${bucket}, ?), ${time}`, scope, key, scope)
 }
 
-/** Deletes entries of the change log, without waiting for those of open transactions. */
-export function deleteChanges({ sql, dialect }: Shard, ids: readonly unknown[]): Statement {
-  const table = 'holdfast_shard_change'
+/** Deletes entries of a log, without waiting for those of open transactions, as a scan of InnoDB would. @param ids at least one. */
+export function deleteById(
+  { sql, dialect }: Shard,
+  table: 'holdfast_shard_change' | 'holdfast_shard_row',
+  ids: readonly unknown[],
+): Statement {
   if (dialect.name !== 'mysql') return sql(`DELETE FROM ${table} WHERE id IN (${ids})`)
   return sql(`DELETE ${table} FROM ${joinByKey(table, ['id'], ids.length, 'SIGNED')}`, ...ids)
 }
+
+export const deleteChanges = (shard: Shard, ids: readonly unknown[]): Statement =>
+  deleteById(shard, 'holdfast_shard_change', ids)
 
 /** Buckets that share their peer and their move. */
 export interface Move {

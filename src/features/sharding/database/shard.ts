@@ -20,7 +20,8 @@ import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import { numberPlaceholders } from '../../../core/runtime/text/sql-text.ts'
 import type { ReplicaReads } from '../read-write-split/replica-reads.ts'
 import { requireNoRebuild } from '../reads/rebuilt-tables.ts'
-import { type Dialect, dialects, type QueryResult, type Statement } from './dialects.ts'
+import { pagesOf } from '../sql/list.ts'
+import { type Dialect, dialects, type QueryResult, type Row, type Statement } from './dialects.ts'
 import { requireClientOptions } from './mariadb-literals.ts'
 
 export type Steps<Result> = Generator<Statement, Result, QueryResult>
@@ -215,6 +216,30 @@ export function runSteps<Result>(
     step = steps.next(response)
   }
   return step.value
+}
+
+/** The text is sent as it is, so it may contain the user's values as literals. */
+export function* query(text: string): Steps<readonly Row[]> {
+  return (yield { text, values: [] }).rows
+}
+
+export function* statements(...all: readonly Statement[]): Steps<void> {
+  for (const statement of all) yield statement
+}
+
+/** SQLite allows no more in a union. */
+const branchesMax = 500
+
+/** Runs queries with the same columns in one round trip, and returns the rows of each. */
+export function* queryEach(selects: readonly string[]): Steps<Row[][]> {
+  const results = selects.map((): Row[] => [])
+  const branches = selects.map(
+    (select, at) => `SELECT ${at} AS branch, found.* FROM (${select}) AS found`,
+  )
+  for (const page of pagesOf(branches, branchesMax)) {
+    for (const row of yield* query(page.join(' UNION ALL '))) results[Number(row.branch)]?.push(row)
+  }
+  return results
 }
 
 /** Like `then`, but stays synchronous if the value is not a promise. */

@@ -35,7 +35,8 @@ export function requireNoDirectWrite(set: ShardSet, dialect: SqlDialect, sql: st
   const changed = set.shards.size > 1 ? findWrittenTable(sql, dialect, tables) : undefined
   if (changed) throw violationError('an update or deletion by broadcast()', changed)
   // Elsewhere the guard can tell an insert from one that a trigger makes.
-  for (const [, name] of dialect === 'sqlite' ? codeOf(sql, dialect).matchAll(insertTargets) : []) {
+  if (dialect !== 'sqlite') return
+  for (const [, name] of codeOf(sql, dialect).matchAll(insertTargets)) {
     const table = tables.find((one) => one.toLowerCase() === name)
     if (table) throw violationError('an insert by broadcast()', table)
   }
@@ -49,7 +50,9 @@ export function findWrittenTable(
 ): string | undefined {
   const code = codeOf(sql, dialect)
   const written = new Set(Array.from(code.matchAll(targets), ([, name]) => name))
-  for (const [, list = ''] of dialect === 'mysql' ? code.matchAll(tableLists) : [])
-    for (const [, name] of list.matchAll(listedTables)) written.add(name)
+  if (dialect === 'mysql') {
+    for (const [, list = ''] of code.matchAll(tableLists))
+      for (const [, name] of list.matchAll(listedTables)) written.add(name)
+  }
   return tables.find((table) => written.has(table.toLowerCase()))
 }

@@ -76,7 +76,7 @@ export async function installGuardIn(
   function* readPlan(isFull: boolean) {
     const { readGuardedForeignKeys: read } = engines[dialect.name]
     const all = read ? yield* read(shard, set.tables) : []
-    const foreignKeys = findLooseKeys({ schema: { foreignKeys: all } }, set).sort((one, other) =>
+    const foreignKeys = findLooseKeys(all, set.tables).sort((one, other) =>
       JSON.stringify(one) < JSON.stringify(other) ? -1 : 1,
     )
     const context = { set, map, dialect, foreignKeys, isFull }

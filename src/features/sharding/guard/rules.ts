@@ -5,7 +5,7 @@
 import type { Dialect } from '../database/dialects.ts'
 import { type KeyKind, keySeparator } from '../map/shard-key.ts'
 import type { ShardMap, ShardSet } from '../map/shard-map.ts'
-import type { LooseKey } from '../resharding/rows/references.ts'
+import type { ShardedLink } from '../resharding/rows/references.ts'
 import type { Violation } from './errors.ts'
 import { guardTag, isLogMode, listSeparator, mysqlDepth, readVariable } from './settings.ts'
 import { tableCheckOf } from './transaction.ts'
@@ -17,7 +17,7 @@ export interface Refusal {
   readonly when: string
   readonly violation: Violation
   /** The user may drop this foreign key, its columns or its parent at any time. */
-  readonly foreignKey?: LooseKey
+  readonly foreignKey?: ShardedLink
 }
 
 export interface Rules {
@@ -30,7 +30,7 @@ export interface RuleContext {
   readonly set: ShardSet
   readonly map: ShardMap
   readonly dialect: Dialect
-  readonly foreignKeys: readonly LooseKey[]
+  readonly foreignKeys: readonly ShardedLink[]
   readonly isFull: boolean
 }
 
@@ -144,7 +144,7 @@ function tableRules({ set, map, dialect }: RuleContext, table: string): Rules {
 
 function referenceRule(
   { set, map, dialect }: RuleContext,
-  foreignKey: LooseKey,
+  foreignKey: ShardedLink,
   ownKey: string,
   event: TriggerEvent,
 ): Refusal {

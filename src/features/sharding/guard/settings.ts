@@ -9,12 +9,13 @@
  *   log      the `LogMode` of a broadcast that is recorded. Its events get `scope` and `version`.
  *   moving   the tag of the shards, if the triggers are to log the changed rows for the mover.
  */
+
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import type { Dialect } from '../database/dialects.ts'
+import { textLiteral } from '../database/literals.ts'
 import { type CanonicalKey, keySeparator, keyText } from '../map/shard-key.ts'
 import type { ShardSet } from '../map/shard-map.ts'
 import { tableIndex } from '../map/table-shards.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
 
 export type Variable =
   | 'keys'

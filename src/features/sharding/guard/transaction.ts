@@ -4,12 +4,11 @@
 
 import { isRefusal, LimitExceededError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
-import { andThen, runSteps, type Shard, type Steps, shardError } from '../database/shard.ts'
+import { textLiteral } from '../database/literals.ts'
+import { andThen, query, runSteps, type Shard, type Steps, shardError } from '../database/shard.ts'
 import type { Router } from '../map/router.ts'
 import { type CanonicalKey, type KeyKind, keySeparator } from '../map/shard-key.ts'
 import { type TableShards, tableName } from '../map/table-shards.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
-import { query } from '../resharding/schema/engine.ts'
 import { violationError } from './errors.ts'
 import { createSqliteVariables, guardSettings, listSeparator, readVariable } from './settings.ts'
 

@@ -2,11 +2,12 @@
  * The guard's triggers on each engine. They run after the row is written, so they see generated values and what other triggers
  * have changed. They must survive the user's later `ALTER TABLE`, and never stand in its way.
  */
+
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
+import { textLiteral } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
-import { query, quoteNames } from '../resharding/schema/engine.ts'
+import { query } from '../database/shard.ts'
 import { planRowLoggingOnPostgres, readRowLogging } from '../row-log/moving-rows.ts'
 import { reportOf, type Violation } from './errors.ts'
 import { events, hasKeysSql, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
@@ -18,6 +19,13 @@ import {
   readOnlyCopies,
   readVariable,
 } from './settings.ts'
+import {
+  lockInstallationSql,
+  mysqlErrors,
+  readPostgresTargets,
+  runIgnoring,
+  withShortLockWait,
+} from './trigger-ddl.ts'
 
 /** For each table whose triggers are missing or outdated, the steps that install them. Several processes may run them at once. */
 type Plan = Map<string, Steps<unknown>>
@@ -45,7 +53,8 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
     `RAISE check_violation USING MESSAGE = '${reportOf(violation, table)}';`
   // A cached plan that names the table is made again when a column changes its type. Any other would fail.
   const replanned = `${name}::regclass IS NOT NULL`
-  const [recent, earlier] = [readVariable(dialect, 'recent'), readVariable(dialect, 'earlier')]
+  const recent = readVariable(dialect, 'recent')
+  const earlier = readVariable(dialect, 'earlier')
   const branches = events.map((event) => {
     const { refusals, records = [] } = rulesOf(context, table, event)
     const steps = refusals.map(({ when, violation, foreignKey }) => {
@@ -72,24 +81,20 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
 }
 
 function* planOnPostgres(shard: Shard, context: RuleContext): Steps<Plan> {
-  const { database, dialect } = shard
+  const { dialect } = shard
   const trigger = postgresTriggerName(context.set)
-  const rows = yield* query(`SELECT name, relnamespace::regnamespace::text AS home, prosrc AS body
-    FROM unnest(ARRAY[${quoteNames(guardedTables(context))}]) name JOIN pg_class c ON c.oid = to_regclass(quote_ident(name))
-    LEFT JOIN pg_trigger ON tgrelid = c.oid AND tgname = '${trigger}' LEFT JOIN pg_proc p ON p.oid = tgfoid`)
   const plan: Plan = new Map()
-  for (const row of rows) {
-    const table = String(row.name)
-    const relation = `${row.home}.${dialect.quote(table)}`
+  for (const target of yield* readPostgresTargets(shard, guardedTables(context), trigger)) {
+    const { table, relation } = target
     const body = postgresBody(context, table, relation)
-    if (row.body === body) continue
+    if (target.body === body) continue
     const name = prefixOf(context, relation)
-    const routine = `${database.schema ? dialect.quote(database.schema) : row.home}.${name}()`
+    const routine = `${target.schema}.${name}()`
     const create = (suffix: string, time: string, each: string): string =>
       `DROP TRIGGER IF EXISTS "${trigger}${suffix}" ON ${relation};
       CREATE TRIGGER "${trigger}${suffix}" ${time} ON ${relation} FOR EACH ${each} WHEN (${isActive(context, table)}) EXECUTE FUNCTION ${routine};`
     function* install(): Steps<void> {
-      yield* query(`SELECT pg_advisory_xact_lock(hashtextextended('${name}', 0)); SET LOCAL lock_timeout = '500ms';
+      yield* query(`${lockInstallationSql(name)};
         CREATE OR REPLACE FUNCTION ${routine} RETURNS trigger LANGUAGE plpgsql AS ${textLiteral(dialect, body)}`)
       const attached =
         yield* query(`SELECT 1 FROM pg_trigger WHERE tgrelid = ${textLiteral(dialect, relation)}::regclass
@@ -108,8 +113,6 @@ function* planOnPostgres(shard: Shard, context: RuleContext): Steps<Plan> {
   }
   return new Map([...plan, ...(yield* planRowLoggingOnPostgres(shard, context))])
 }
-
-const mysqlErrors = { noColumn: 1054, noTable: 1146, triggerExists: 1359 }
 
 function mysqlBody(
   context: RuleContext,
@@ -174,19 +177,8 @@ function* planOnMysql(shard: Shard, context: RuleContext): Steps<Plan> {
     context,
     'SELECT trigger_name AS name, event_object_table AS target FROM information_schema.triggers WHERE event_object_schema = DATABASE() AND trigger_name',
   )
-  function* install(changes: readonly string[]): Steps<void> {
-    yield* query('SET @holdfast_wait = @@lock_wait_timeout, lock_wait_timeout = 1')
-    for (const text of changes) {
-      try {
-        yield* query(text)
-      } catch (error) {
-        // A new database gets its tables with the resharding.
-        if (![mysqlErrors.triggerExists, mysqlErrors.noTable].includes(Object(error).errno))
-          throw error
-      }
-    }
-    yield* query('SET lock_wait_timeout = @holdfast_wait')
-  }
+  // A new database gets its tables with the resharding.
+  const ignored = [mysqlErrors.triggerExists, mysqlErrors.noTable]
   const logging = yield* readRowLogging(shard, context)
   const plan: Plan = new Map()
   for (const table of guardedTables(context)) {
@@ -197,7 +189,7 @@ function* planOnMysql(shard: Shard, context: RuleContext): Steps<Plan> {
       (event) =>
         `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, logging(table, event))}`,
     )
-    if (changes.length > 0) plan.set(table, install(changes))
+    if (changes.length > 0) plan.set(table, withShortLockWait(runIgnoring(ignored, changes)))
   }
   return plan
 }

@@ -6,10 +6,11 @@ import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import { sqlCode } from '../../../core/runtime/text/sql-lexer.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Tables } from '../database/catalog.ts'
+import { quoteNames, textLiteral } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
+import { query } from '../database/shard.ts'
 import type { Definition } from '../definition.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
-import { groupBy, query, quoteNames } from '../resharding/schema/engine.ts'
+import { groupBy } from '../sql/list.ts'
 
 export interface UniqueIndex {
   readonly name: string
@@ -338,7 +339,8 @@ export function localIndexes(definition: Definition, all: readonly Uniqueness[])
     const keys = new Set([...shardKey, ...(tableShardsOf(definition, table)?.keys ?? [])])
     const missing = [...keys].filter((key) => !columns.includes(key))
     const name = logicalName(definition, table)
-    const [id, subject] = [`${name}.${columns}`, `${name} (${columns})`]
+    const id = `${name}.${columns}`
+    const subject = `${name} (${columns})`
     const ids = definition.generatedIds.get(name) ?? []
     const hasGeneratedId = ids.some((column) => columns.includes(column))
     return missing.length > 0 && !hasGeneratedId ? { ...index, id, subject, missing } : []

@@ -48,6 +48,7 @@ export function canonicalKey(
   if (parts.length !== kinds.length) {
     throw new InvalidArgumentError(`${subject} has ${parts.length} parts; expected ${kinds.length}`)
   }
+  // Of the stored text, which has one separator fewer than parts.
   let length = -1
   return kinds.map((kind, index) => {
     const part = parts[index]

@@ -11,7 +11,7 @@ import {
 } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../database/catalog.ts'
+import { keyPages, keysPerPage, readCatalog, readKeyKinds } from '../database/catalog.ts'
 import {
   enrol,
   ensureShardTables,
@@ -345,12 +345,11 @@ async function requirePlacedRows(
     (set.placement.isHashed || shards.length === 1) && !kinds.includes('lowercase')
   for (const shard of shards) {
     for (const table of set.tables) {
-      let keys: readonly CanonicalKey[] = []
-      do {
-        keys = await readKeys(shard, table, kinds, keys.at(-1))
+      for await (const keys of keyPages(shard, table, kinds)) {
         const stray = keys.find((key) => owners[bucketOf(key)] !== shard.name)
         if (stray !== undefined) throw misplacedError(shard, table[0], stray, advice)
-      } while (!isPageEnough && keys.length === keysPerPage)
+        if (isPageEnough) break
+      }
     }
   }
 }

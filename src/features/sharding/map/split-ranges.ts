@@ -39,12 +39,13 @@ export function bucketFinder(placement: Placement, splits?: Splits): Placement['
 function keyOrder([kind]: readonly KeyKind[]) {
   const read = kind === 'integer' ? BigInt : String
   const isBelow = (one: string, other: string): boolean => read(one) < read(other)
-  return {
-    isBelow,
-    /** Returns whether the range contains the key `bound`, where `''` is below all keys. */
-    has: ([from, before]: Range, bound: string): boolean =>
-      bound === '' ? !from : !(from && isBelow(bound, from)) && (!before || isBelow(bound, before)),
+  /** Returns whether the range contains the key `bound`, where `''` is below all keys. */
+  function has([from, before]: Range, bound: string): boolean {
+    if (bound === '') return !from
+    if (from && isBelow(bound, from)) return false
+    return !before || isBelow(bound, before)
   }
+  return { isBelow, has }
 }
 
 /** Cuts the present ranges at the bounds of `wanted`. @throws {InvalidArgumentError} */
@@ -99,7 +100,10 @@ export function assignRanges(
   const { has } = keyOrder(kinds)
   const wide = placement.rangesFor?.(kinds[0] === 'integer' ? 'bigint' : 'string') ?? []
   const names = placement.assign(databases, [])
-  return ranges.map((range) => names[range ? wide.findIndex((one) => has(one, range[0])) : 0] ?? '')
+  return ranges.map((range) => {
+    const bucket = range === null ? 0 : wide.findIndex((one) => has(one, range[0]))
+    return names[bucket] ?? ''
+  })
 }
 
 /** Each database has a copy, for the recovery of a lost map. It is a second row of the head, which needs no migration. */

@@ -1,14 +1,14 @@
 /**
  * The checks of table shards before the shard map records them: the tables exist, are alike, and hold the right rows.
  */
+
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import {
   findColumns,
-  keysPerPage,
+  keyPages,
   readCatalog,
   readKeyKinds,
-  readKeys,
   type Tables,
 } from '../database/catalog.ts'
 import type { Shard, Steps } from '../database/shard.ts'
@@ -102,15 +102,16 @@ async function requirePlaced(
       })
     }
   }
-  let keys: readonly CanonicalKey[] = []
-  do {
-    keys = await readKeys(shard, [table, columns], kinds, keys.at(-1))
+  const isPageEnough = by === 'hash' && !kinds.includes('lowercase')
+  for await (const keys of keyPages(shard, [table, columns], kinds)) {
     const stray = keys.find((key) => indexOf(key) !== index)
-    if (stray === undefined) continue
-    throw new ConfigurationError(
-      `${table} in "${shard.name}" has rows with ${columns} "${keyText(stray)}", which the rule puts into ${names[indexOf(stray)]}; set "key" and "by" of tableShards to the rule that placed the rows, or move them`,
-    )
-  } while ((by !== 'hash' || kinds.includes('lowercase')) && keys.length === keysPerPage)
+    if (stray !== undefined) {
+      throw new ConfigurationError(
+        `${table} in "${shard.name}" has rows with ${columns} "${keyText(stray)}", which the rule puts into ${names[indexOf(stray)]}; set "key" and "by" of tableShards to the rule that placed the rows, or move them`,
+      )
+    }
+    if (isPageEnough) break
+  }
 }
 
 export async function anyExists(

@@ -64,15 +64,11 @@ function shardArguments(scopes: Scopes, call: Call): Part[] {
   return call.arguments
     .filter(({ expression }) => partsOf(expression).some(stays))
     .map((item) => {
-      const value = raw`${json ? `to_${json}` : 'coalesce'}(${spanNode(item)})`
-      const isKey = json && item !== call.arguments.at(-1)
-      const sql = isKey ? spanNode(item) : value
-      return {
-        ...item,
-        node: computedInShard(
-          call.filter ? raw`case when ${spanNode(call.filter)} then ${sql} end` : sql,
-        ),
-      }
+      const isObjectKey = json && item !== call.arguments.at(-1)
+      let sql: Node = spanNode(item)
+      if (!isObjectKey) sql = raw`${json ? `to_${json}` : 'coalesce'}(${sql})`
+      if (call.filter) sql = raw`case when ${spanNode(call.filter)} then ${sql} end`
+      return { ...item, node: computedInShard(sql) }
     })
 }
 
@@ -81,105 +77,101 @@ function unboundSql(text: string, column: ColumnReference): Node {
   return column.path[1] ? spanNode(column) : raw`${text.slice(column.start, column.end)}`
 }
 
-type Slice = (span: Span, holes: Hole[], rule: AliasRule, given: Part[]) => Node
+class Converter {
+  /** The declared types of the values that are not plain columns. */
+  readonly types: Map<Node, string | undefined> = new Map()
+  readonly #source: Source
+  readonly #partitions: Partitions
+  readonly #scopes: Scopes
 
-function convertAggregate(
-  scopes: Scopes,
-  call: Call,
-  convert: (item: Item) => Node,
-  slice: Slice,
-): AggregateFunctionNode {
-  const node: AggregateFunctionNode = {
-    kind: 'AggregateFunctionNode',
-    func: call.schema ? `${call.schema}.${call.name}` : call.name,
-    // As a column of the partial query, `t.*` would be spread.
-    aggregated: call.arguments.map((item) =>
-      item.expression.kind === 'star' && item.expression.path[0]
-        ? computedInShard(raw`coalesce(${spanNode(item)})`)
-        : convert(item),
-    ),
-    distinct: call.isDistinct,
-    ...(call.filter && { filter: { kind: 'WhereNode', where: convert(call.filter) } }),
+  constructor(source: Source, partitions: Partitions) {
+    this.#source = source
+    this.#partitions = partitions
+    this.#scopes = partitions.scopes
   }
-  if (isDecomposable(node)) return node
-  const items = call.order.map(
-    (item) => ({ kind: 'OrderByItemNode', orderBy: convert(item) }) as const,
-  )
-  const given = shardArguments(scopes, call)
-  const own = { written: slice(call, childrenOf(call).flatMap(holesOf), noAliases, given) }
-  return {
-    ...node,
-    ...own,
-    ...(given[0] && { aggregated: [] }),
-    orderBy: { kind: 'OrderByNode', items },
-  }
-}
 
-function createConverter(source: Source, partitions: Partitions) {
-  const { scopes } = partitions
-  const { text } = source.statement
-  /** Of the values that are not plain columns. */
-  const types = new Map<Node, string | undefined>()
+  convert(item: Item, rule: AliasRule = noAliases): Node {
+    const { expression } = item
+    const aliased = rule(expression)
+    if (aliased) return aliased
+    if ('start' in expression) return this.#hole(expression, rule)
+    return this.#slice(item, holesOf(expression), rule)
+  }
 
   /** @param given the parts that are already converted. */
-  function slice(span: Span, holes: Hole[], rule: AliasRule, given: Part[] = []): Node {
+  #slice(span: Span, holes: Hole[], rule: AliasRule, given: Part[] = []): Node {
     const others = holes.filter((hole) => !given.some((part) => isInside(hole, part)))
     const parts = others.map((hole) => {
       const aliased = rule(hole)
-      return { ...hole, node: aliased ? written(raw`(${aliased})`) : convertHole(hole, rule) }
+      return { ...hole, node: aliased ? written(raw`(${aliased})`) : this.#hole(hole, rule) }
     })
-    return fillSpan(text, span, [...given, ...parts])
+    return fillSpan(this.#source.statement.text, span, [...given, ...parts])
   }
 
-  function rowValue(sql: Node, binding: Binding | undefined): Node {
-    const node = computedInShard(sql)
-    types.set(node, binding?.type)
+  #hole(hole: Hole, rule: AliasRule): Node {
+    const { text } = this.#source.statement
+    if (hole.kind === 'parameter') return parameterNode(this.#source, hole)
+    if (hole.kind === 'call') return this.#call(hole, rule)
+    if (hole.kind === 'subquery') return this.#subquery(hole)
+    if (hole.kind === 'variable' || hole.path.length === 0)
+      return written(raw`${text.slice(hole.start, hole.end)}`)
+    const binding = this.#scopes.bindings.get(hole)
+    if (binding?.name && binding.relation.alias)
+      return reference(binding.relation.alias, binding.name)
+    const node = computedInShard(unboundSql(text, hole))
+    this.types.set(node, binding?.type)
     return node
   }
 
-  function convertHole(hole: Hole, rule: AliasRule): Node {
-    if (hole.kind === 'parameter') return parameterNode(source, hole)
-    if (hole.kind === 'call') {
-      if (hole.window) return rowValue(spanNode(hole), undefined)
-      if (isAggregate(scopes, hole)) return convertAggregate(scopes, hole, convert, slice)
-      const fixed = source.replacements.find(
-        ({ start, end }) => start === hole.start && end === hole.end,
-      )
-      // An argument can be an expression of GROUP BY.
-      const given = hole.arguments
-        .filter(({ expression }) => scopes.isPostgres && isCompound(expression))
-        .map((item) => ({ ...item, node: convert(item, rule) }))
-      return fixed?.node ?? slice(hole, childrenOf(hole).flatMap(holesOf), rule, given)
-    }
-    if (hole.kind === 'subquery') {
-      // Without its parentheses, since routing can add an alias after them.
-      const inner = { start: hole.start + 1, end: hole.end - 1 }
-      const isOfRow = isCorrelated(scopes, hole.query) || isPartitioned(partitions, hole)
-      const node = {
-        kind: isOfRow ? 'ReferenceNode' : 'ValueNode',
-        written: raw`(${spanNode(inner)})`,
-      } as const
-      types.set(node, scopes.results.get(hole.query)?.[0]?.binding?.type)
-      return node
-    }
-    if (hole.kind === 'variable' || hole.path.length === 0)
-      return written(raw`${text.slice(hole.start, hole.end)}`)
-    const binding = scopes.bindings.get(hole)
-    return binding?.name && binding.relation.alias
-      ? reference(binding.relation.alias, binding.name)
-      : rowValue(unboundSql(text, hole), binding)
+  #call(call: Call, rule: AliasRule): Node {
+    if (call.window) return computedInShard(spanNode(call))
+    if (isAggregate(this.#scopes, call)) return this.#aggregate(call)
+    const fixed = this.#source.replacements.find(
+      ({ start, end }) => start === call.start && end === call.end,
+    )
+    // An argument can be an expression of GROUP BY.
+    const given = call.arguments
+      .filter(({ expression }) => this.#scopes.isPostgres && isCompound(expression))
+      .map((item) => ({ ...item, node: this.convert(item, rule) }))
+    return fixed?.node ?? this.#slice(call, childrenOf(call).flatMap(holesOf), rule, given)
   }
 
-  function convert(item: Item, rule = noAliases): Node {
-    const { expression } = item
-    return (
-      rule(expression) ??
-      ('start' in expression
-        ? convertHole(expression, rule)
-        : slice(item, holesOf(expression), rule))
-    )
+  #subquery(subquery: Extract<Hole, { kind: 'subquery' }>): Node {
+    const { start, end, query } = subquery
+    const isOfRow = isCorrelated(this.#scopes, query) || isPartitioned(this.#partitions, subquery)
+    const node = {
+      kind: isOfRow ? 'ReferenceNode' : 'ValueNode',
+      // Without its parentheses, since routing can add an alias after them.
+      written: raw`(${spanNode({ start: start + 1, end: end - 1 })})`,
+    } as const
+    this.types.set(node, this.#scopes.results.get(query)?.[0]?.binding?.type)
+    return node
   }
-  return { convert, types }
+
+  #aggregate(call: Call): AggregateFunctionNode {
+    const node: AggregateFunctionNode = {
+      kind: 'AggregateFunctionNode',
+      func: call.schema ? `${call.schema}.${call.name}` : call.name,
+      aggregated: call.arguments.map((item) => this.#aggregatedValue(item)),
+      distinct: call.isDistinct,
+      ...(call.filter && { filter: { kind: 'WhereNode', where: this.convert(call.filter) } }),
+    }
+    if (isDecomposable(node)) return node
+    // The final query runs it as it is written, over the values of all rows.
+    const items = call.order.map(
+      (item) => ({ kind: 'OrderByItemNode', orderBy: this.convert(item) }) as const,
+    )
+    const given = shardArguments(this.#scopes, call)
+    const own = { written: this.#slice(call, childrenOf(call).flatMap(holesOf), noAliases, given) }
+    const aggregated = given.length > 0 ? [] : node.aggregated
+    return { ...node, ...own, aggregated, orderBy: { kind: 'OrderByNode', items } }
+  }
+
+  #aggregatedValue(item: Item): Node {
+    const isWholeRow = item.expression.kind === 'star' && item.expression.path.length > 0
+    // As a column of the partial query, `t.*` would be spread.
+    return isWholeRow ? computedInShard(raw`coalesce(${spanNode(item)})`) : this.convert(item)
+  }
 }
 
 function aliasRules(scopes: Scopes, select: Select, outputs: Clauses['outputs']) {
@@ -192,13 +184,13 @@ function aliasRules(scopes: Scopes, select: Select, outputs: Clauses['outputs'])
     return named[0]?.node
   }
   const columnFirst: AliasRule = (node) => (bindings.has(node) ? undefined : anyAlias(node))
-  const groupFirst: AliasRule = (node) =>
-    select.groups.some(
-      ({ expression }) =>
-        bindings.has(node) && bindings.get(expression)?.name === bindings.get(node)?.name,
-    )
-      ? undefined
-      : anyAlias(node)
+  const groupFirst: AliasRule = (node) => {
+    const column = bindings.get(node)
+    const isGrouped =
+      column &&
+      select.groups.some(({ expression }) => bindings.get(expression)?.name === column.name)
+    return isGrouped ? undefined : anyAlias(node)
+  }
 
   return { anyAlias, columnFirst, groupFirst }
 }
@@ -207,12 +199,12 @@ function aliasRules(scopes: Scopes, select: Select, outputs: Clauses['outputs'])
 export function resolveClauses(source: Source, partitions: Partitions, select: Select): Clauses {
   const { scopes } = partitions
   const { isPostgres } = scopes
-  const { convert, types } = createConverter(source, partitions)
+  const converter = new Converter(source, partitions)
   const relations = relationsOf(scopes, select)
   const results = requireMergeable(source, partitions, select)
   const outputs = results.map(({ name, item, binding }) => ({
     name,
-    node: item ? convert(item) : reference(binding?.relation.alias ?? '', name),
+    node: item ? converter.convert(item) : reference(binding?.relation.alias ?? '', name),
   }))
 
   const { anyAlias, columnFirst, groupFirst } = aliasRules(scopes, select, outputs)
@@ -224,9 +216,15 @@ export function resolveClauses(source: Source, partitions: Partitions, select: S
       expression.type === 'number' &&
       /^-?\d+$/.test(expression.value)
     const output = isPosition ? outputs[Number(expression.value) - 1] : undefined
-    if (isPosition ? !output : expression.kind === 'parameter' && !isPostgres)
+    // mysql2 writes a value into the text, where a number becomes a position.
+    const mayBecomePosition = expression.kind === 'parameter' && !isPostgres
+    if ((isPosition && !output) || mayBecomePosition)
       throw refusal('this position in GROUP BY or ORDER BY', 'Name the column')
-    return output?.node ?? rule(expression) ?? convert(item, isPostgres ? noAliases : columnFirst)
+    return (
+      output?.node ??
+      rule(expression) ??
+      converter.convert(item, isPostgres ? noAliases : columnFirst)
+    )
   }
 
   function bindingOf(node: Node): Binding | undefined {
@@ -238,13 +236,13 @@ export function resolveClauses(source: Source, partitions: Partitions, select: S
   const resolved: ResolvedQuery = {
     outputs,
     groups: select.groups.map((item) => convertTerm(item, columnFirst)),
-    having: select.having && convert(select.having, isPostgres ? noAliases : groupFirst),
+    having: select.having && converter.convert(select.having, isPostgres ? noAliases : groupFirst),
     order: select.order.map((item) => ({
       kind: 'OrderByItemNode',
       orderBy: convertTerm(item, anyAlias),
       direction: raw`${item.direction}`,
     })),
-    typeOf: (node) => types.get(node) ?? bindingOf(node)?.type,
+    typeOf: (node) => converter.types.get(node) ?? bindingOf(node)?.type,
   }
   const { distinct } = select
   const distinctOn =
@@ -260,25 +258,23 @@ function requireMergeable(
   const { extras, distinct, outputs, order, having } = select
   if (extras[0]) throw refusal(extras[0].name.toUpperCase())
   const { scopes } = partitions
-  if (
-    (typeof distinct !== 'boolean' || windowsOf(select)[0]) &&
-    !keepsRowsApart(partitions, select)
-  )
+  const comparesRows = typeof distinct !== 'boolean' || windowsOf(select).length > 0
+  if (comparesRows && !keepsRowsApart(partitions, select))
     throw refusal(
       'a window or DISTINCT ON that spans shards',
       'Partition it by the shard key, or name one shard key',
     )
   const results = scopes.results.get(select)
-  if (
-    !results?.length ||
-    results.some(({ item }) => item && source.statement.text[item.end - 1] === '*')
+  const hasUnexpandedStar = results?.some(
+    ({ item }) => item && source.statement.text[item.end - 1] === '*',
   )
+  if (!results?.length || hasUnexpandedStar)
     throw refusal('* over USING, a function or unnamed columns', 'List the columns')
-  for (const { expression } of scopes.isPostgres
-    ? []
-    : [...outputs, ...order, ...(having ? [having] : [])])
+  if (scopes.isPostgres) return results
+  for (const { expression } of [...outputs, ...order, ...(having ? [having] : [])]) {
     if (partsOf(expression).some((node) => isAggregate(scopes, node)))
       requireExactGroups(source, scopes, expression)
+  }
   return results
 }
 

@@ -57,28 +57,22 @@ export function keepsRowsApart(
   const { scopes } = partitions
   const { groups, distinct, extras, having } = select
   const parts = resultParts(select)
-  const spans = ({ partition = [] }: Call): boolean =>
-    !locates(
-      partitions,
-      partition.map((node) => scopes.bindings.get(node)),
-      false,
-    )
-  if (extras.length > 0 || windowsOf(select).some(spans)) return false
+  const spansPartitions = ({ partition = [] }: Call): boolean => {
+    const columns = partition.map((node) => scopes.bindings.get(node))
+    return !locates(partitions, columns, false)
+  }
+  if (extras.length > 0 || windowsOf(select).some(spansPartitions)) return false
   const results = scopes.results.get(select) ?? []
   const columnsOf = (items: readonly Item[]) =>
     items.map(({ expression }) => scopes.bindings.get(expression))
   const isGrouped = groups.length > 0 || having || parts.some((node) => isAggregate(scopes, node))
   if (isGrouped && !locates(partitions, columnsOf(groups), ignoresNulls && groups.length === 1))
     return false
-  if (typeof distinct === 'boolean')
-    return (
-      !distinct ||
-      locates(
-        partitions,
-        results.map(({ binding }) => binding),
-        false,
-      )
-    )
+  if (distinct === false) return true
+  if (distinct === true) {
+    const outputs = results.map(({ binding }) => binding)
+    return locates(partitions, outputs, false)
+  }
   // In DISTINCT ON, an alias hides a column.
   const unhidden = columnsOf(distinct).filter((column) =>
     results.every(
@@ -111,19 +105,20 @@ function usingEqualities(scopes: Scopes, { using, left, right }: Join): Equality
     )
     return found.length === 1 ? found[0] : found.find(({ relation }) => !relation.isOptional)
   }
-  return typeof using === 'object'
-    ? using.map(({ name }) => [find(left, name), find(right, name)])
-    : []
+  if (typeof using !== 'object') return []
+  return using.map(({ name }) => [find(left, name), find(right, name)])
 }
 
 function blockOf(scopes: Scopes, items: readonly FromItem[], equalities: Equality[]): Block {
   const block: Block = { members: [], equalities, optional: [] }
   function add(item: FromItem): void {
-    if (item.kind !== 'join') return void block.members.push(scopes.relations.get(item) as Relation)
-    const own =
-      item.type === 'full'
-        ? []
-        : [...equalitiesOf(scopes, item.on), ...usingEqualities(scopes, item)]
+    if (item.kind !== 'join') {
+      block.members.push(scopes.relations.get(item) as Relation)
+      return
+    }
+    const conditions = [...equalitiesOf(scopes, item.on), ...usingEqualities(scopes, item)]
+    // A full join keeps the unmatched rows of both sides, so its condition proves nothing.
+    const own = item.type === 'full' ? [] : conditions
     if (item.type === 'inner') equalities.push(...own)
     for (const side of ['left', 'right'] as const) {
       if (item.type === 'inner' || item.type === side) add(item[side])
@@ -149,13 +144,15 @@ function tie(partitions: Partitions, block: Block, local: Set<Relation>): void {
     )
     return areColocated(partitions, own, true)
   }
-  for (let before = -1; before < local.size; ) {
-    before = local.size
+  // Each relation that becomes local can tie further ones.
+  let sizeBefore: number
+  do {
+    sizeBefore = local.size
     for (const relation of block.members)
       if (!local.has(relation) && isPartitioned(partitions, relation.item) && isTied(relation))
         local.add(relation)
     for (const inner of block.optional) tie(partitions, inner, local)
-  }
+  } while (local.size > sizeBefore)
 }
 
 export function anchorOf(partitions: Partitions, select: Select): Relation | undefined {
@@ -179,15 +176,12 @@ function firstOf<Item>(
   return undefined
 }
 
-const conditionsOf = (item: FromItem): SyntaxNode[] => {
+/** The expressions within FROM: the conditions of joins, and calls of functions. */
+function conditionsOf(item: FromItem): SyntaxNode[] {
   if (item.kind === 'derived') return item.source.kind === 'subquery' ? [] : [item.source]
-  return item.kind === 'join'
-    ? [
-        ...conditionsOf(item.left),
-        ...conditionsOf(item.right),
-        ...(item.on ? [item.on.expression] : []),
-      ]
-    : []
+  if (item.kind !== 'join') return []
+  const own = item.on ? [item.on.expression] : []
+  return [...conditionsOf(item.left), ...conditionsOf(item.right), ...own]
 }
 
 /** @param given the anchor, or the local relations of enclosing queries. */
@@ -205,12 +199,12 @@ export function findObstacle(
   function inRelation(relation: Relation): Obstacle | undefined {
     const { item, body } = relation
     if (!isPartitioned(partitions, item)) return undefined
-    if (!body) return local.has(relation) || item.kind === 'derived' ? undefined : { node: item }
+    const isLocal = local.has(relation)
+    if (!body) return isLocal || item.kind === 'derived' ? undefined : { node: item }
     if (isCorrelated(scopes, body))
-      return local.has(relation) ? undefined : findInCorrelated(partitions, body, local)
-    return local.has(relation)
-      ? findInDerived(partitions, body, !anchors.has(relation))
-      : { node: item, subquery: body }
+      return isLocal ? undefined : findInCorrelated(partitions, body, local)
+    if (!isLocal) return { node: item, subquery: body }
+    return findInDerived(partitions, body, !anchors.has(relation))
   }
   const obstacles = relationsOf(scopes, select).flatMap((relation) => inRelation(relation) ?? [])
   return (
@@ -256,9 +250,8 @@ function findInSubquery(
   local: ReadonlySet<Relation>,
 ): Obstacle | undefined {
   if (!isPartitioned(partitions, query)) return undefined
-  return isCorrelated(partitions.scopes, query)
-    ? findInCorrelated(partitions, query, local)
-    : { node: query, subquery: query }
+  if (isCorrelated(partitions.scopes, query)) return findInCorrelated(partitions, query, local)
+  return { node: query, subquery: query }
 }
 
 /** The broadcast table to which alone a subquery is correlated, if any shard can find rows of that subquery by itself. */
@@ -269,9 +262,8 @@ export function testedBroadcast(partitions: Partitions, query: Query): Relation 
   const [outer, other] = new Set(relations.filter(({ select }) => !isInside(select, query)))
   if (!outer?.table || other || outer.isOptional || isPartitioned(partitions, outer.item))
     return undefined
-  return isPartitioned(partitions, query) && !findInDerived(partitions, query, false)
-    ? outer
-    : undefined
+  if (!isPartitioned(partitions, query) || findInDerived(partitions, query, false)) return undefined
+  return outer
 }
 
 /** @param isFilter whether null counts as false here. */
@@ -286,12 +278,8 @@ function findInExpression(
   const operator = node.kind === 'operation' ? node.operator : ''
   const children = childrenOf(node)
   const [tested, list] = children as readonly Expression[]
-  if (
-    operator === 'exists' &&
-    tested?.kind === 'subquery' &&
-    testedBroadcast(partitions, tested.query)
-  )
-    return { node, subquery: tested.query }
+  const isExists = operator === 'exists' && tested?.kind === 'subquery'
+  if (isExists && testedBroadcast(partitions, tested.query)) return { node, subquery: tested.query }
   if (operator === 'in' && tested && list?.kind === 'subquery' && children.length === 2) {
     const { query } = list
     const columns = operandsOf(tested, 'row').map((part) => scopes.bindings.get(part))

@@ -59,17 +59,17 @@ export function pageOf({ limit, offset }: Query, values: readonly unknown[]): Pa
     let node = item?.expression
     while (node?.kind === 'cast') node = node.operand
     if (node === undefined || (node.kind === 'literal' && node.type === 'null')) return otherwise
-    const value =
-      node.kind === 'parameter' ? values[node.index] : node.kind === 'literal' && node.value
+    if (node.kind !== 'parameter' && node.kind !== 'literal') return Number.NaN
+    const value = node.kind === 'parameter' ? values[node.index] : node.value
     if (value === null) return otherwise
-    return /^\d+$/.test(String(value))
-      ? Math.min(Number(value), Number.MAX_SAFE_INTEGER)
-      : Number.NaN
+    if (!/^\d+$/.test(String(value))) return Number.NaN
+    return Math.min(Number(value), Number.MAX_SAFE_INTEGER)
   }
   const start = countOf(offset, 0)
   const end = start + countOf(limit, Number.POSITIVE_INFINITY)
+  if (Number.isNaN(end)) return undefined
   // MySQL has no OFFSET without a LIMIT, so ORMs write one that no table reaches.
-  return Number.isNaN(end) ? undefined : { start, end: end < 1e13 ? end : Number.POSITIVE_INFINITY }
+  return { start, end: end < 1e13 ? end : Number.POSITIVE_INFINITY }
 }
 
 export function planMerge(
@@ -93,6 +93,7 @@ export function planMerge(
     if (page === undefined) throw refusal('this LIMIT or OFFSET', 'Pass a whole number, from 0')
     if (nodes.some((node) => testsExistence(node, select)))
       page = { ...page, end: Math.min(page.end, page.start + 1) }
+    // Steps run in the order of the map, so one that is planned again moves to its end.
     steps.delete(select)
     steps.set(select, { select, page, goal, outerJoin })
     if (goal === 'rows' || goal === 'matches') staged.add(select)
@@ -101,6 +102,7 @@ export function planMerge(
   function plan(query: Query, goal: Step['goal']): void {
     const ordered = query.kind === 'select' && orderedSource(partitions, query)
     if (ordered) plan(ordered, 'rows')
+    // Each round merges one subquery beforehand, until the rest is local.
     while (isPartitioned(partitions, query)) {
       const { obstacle, outerJoin } = prove(partitions, query)
       if (!obstacle) {
@@ -116,7 +118,8 @@ export function planMerge(
         )
       }
       if (isCorrelated(scopes, subquery)) addStep(subquery as Select, 'matches')
-      else plan(subquery, node === subquery && canPin(partitions, subquery) ? 'keys' : 'rows')
+      else if (node === subquery && canPin(partitions, subquery)) plan(subquery, 'keys')
+      else plan(subquery, 'rows')
     }
     if (goal === 'rows' && !staged.has(query) && isRandom(scopes, query))
       addStep(query as Select, goal)
@@ -136,13 +139,12 @@ export function planMerge(
 }
 
 /** Postgres evaluates an uncorrelated subquery once, so all its readers see the same random values. */
-const isRandom = (scopes: Scopes, query: Query): boolean =>
-  scopes.isPostgres &&
-  query.kind === 'select' &&
-  [...query.outputs, query.where, ...(query.distinct ? query.order : [])].some(
-    (item) => item && partsOf(item.expression).some(isVolatile),
-  ) &&
-  !isCorrelated(scopes, query)
+function isRandom(scopes: Scopes, query: Query): boolean {
+  if (!scopes.isPostgres || query.kind !== 'select') return false
+  const items = [...query.outputs, query.where, ...(query.distinct ? query.order : [])]
+  const hasRandomValue = items.some((item) => item && partsOf(item.expression).some(isVolatile))
+  return hasRandomValue && !isCorrelated(scopes, query)
+}
 
 const useCount = ({ relations }: Scopes, query: Query): number =>
   [...relations.values()].filter(({ body }) => body === query).length
@@ -192,9 +194,10 @@ function findOuterJoin(partitions: Partitions, select: Select): Join | undefined
   if (anchor.kind !== 'table' || !partitions.has(anchor)) return undefined
   const { scopes } = partitions
   const items = [...joinedItems(join.left), anchor]
-  return items.every((item) => tableBehind(scopes, scopes.relations.get(item) as Relation))
-    ? join
-    : undefined
+  const haveKeys = items.every((item) =>
+    tableBehind(scopes, scopes.relations.get(item) as Relation),
+  )
+  return haveKeys ? join : undefined
 }
 
 export const leftmost = (item: FromItem): FromItem =>
@@ -211,16 +214,16 @@ export function tableBehind(scopes: Scopes, relation: Relation): string {
   return hasKey && !other ? table : ''
 }
 
-const hasPlainRows = (scopes: Scopes, select: Select): boolean =>
-  !select.distinct &&
-  !select.having &&
-  select.groups.length === 0 &&
-  !resultParts(select).some(
-    (node) =>
-      node.kind === 'call' &&
-      (node.window || isAggregate(scopes, node) || scopes.catalog.setReturning.has(node.name)),
-  ) &&
-  relationsOf(scopes, select).every(({ table }) => scopes.catalog.primaryKeys.get(table)?.length)
+/** Whether each row of the result is one row of its tables, which all have a primary key. */
+function hasPlainRows(scopes: Scopes, select: Select): boolean {
+  const { setReturning, primaryKeys } = scopes.catalog
+  if (select.distinct || select.having || select.groups.length > 0) return false
+  const reshapesRows = (node: SyntaxNode) =>
+    node.kind === 'call' &&
+    (node.window || isAggregate(scopes, node) || setReturning.has(node.name))
+  if (resultParts(select).some(reshapesRows)) return false
+  return relationsOf(scopes, select).every(({ table }) => primaryKeys.get(table)?.length)
+}
 
 const canPin = (partitions: Partitions, query: Query): boolean =>
   query.kind === 'select' &&
@@ -231,17 +234,18 @@ const canPin = (partitions: Partitions, query: Query): boolean =>
 /** A database keeps the order of a derived table for a query, or an aggregate such as `json_agg`, that has none of its own. */
 function orderedSource(partitions: Partitions, select: Select): Query | undefined {
   const { scopes } = partitions
-  const [{ body } = {} as Partial<Relation>, other] = relationsOf(scopes, select)
+  const [relation, other] = relationsOf(scopes, select)
+  const body = relation?.body
   if (!body || other || !isPartitioned(partitions, body)) return undefined
-  if (!body.order[0] && !(body.kind === 'select' && orderedSource(partitions, body)))
-    return undefined
+  const isOrdered =
+    body.order.length > 0 || (body.kind === 'select' && orderedSource(partitions, body))
+  if (!isOrdered) return undefined
   const aggregates = resultParts(select).filter((node) => isAggregate(scopes, node))
   if (aggregates.length === 0) return select.order.length === 0 ? body : undefined
-  return aggregates.every(
+  const ignoreOrder = aggregates.every(
     (node) => node.kind === 'call' && /^(count|sum|avg|min|max)$/.test(node.name),
   )
-    ? undefined
-    : body
+  return ignoreOrder ? undefined : body
 }
 
 /** Postgres reads `t.count` as `count(t)`, and evaluates constant rows in FROM once. */
@@ -265,18 +269,15 @@ function requireStateless(partitions: Partitions, node: SyntaxNode): void {
   if (node.kind === 'call' && node.name === 'rownum') throw refusal('rownum()')
   if (scopes.isPostgres) requirePlainCalls(scopes, node)
   if (!isQuery(node)) return
-  if (
-    node.with?.isRecursive &&
-    node.with.tables.some(({ body }) => isPartitioned(partitions, body))
-  )
+  const recursive = node.with?.isRecursive ? node.with.tables : []
+  if (recursive.some(({ body }) => isPartitioned(partitions, body)))
     throw refusal(
       'WITH RECURSIVE over a sharded table',
       'Start from one shard key, and let each step follow a foreign key or repeat that key',
     )
-  for (const part of node.kind === 'select' ? resultParts(node) : []) {
-    const columns = isAggregate(scopes, part)
-      ? partsOf(part).flatMap((inner) => scopes.bindings.get(inner) ?? [])
-      : []
+  if (node.kind !== 'select') return
+  for (const aggregate of resultParts(node).filter((part) => isAggregate(scopes, part))) {
+    const columns = partsOf(aggregate).flatMap((inner) => scopes.bindings.get(inner) ?? [])
     if (columns.length > 0 && columns.every(({ relation }) => !isInside(relation.select, node)))
       throw refusal(
         'an aggregate of the outer query inside a subquery',

@@ -81,58 +81,85 @@ function expand(node: Node): Node {
   return column ? raw`${identifier(column.table ?? '')}.${identifier(column.name)}` : raw`*`
 }
 
-export function print(source: Source, root: Node, rootEdits: readonly Edit[] = []): Statement {
-  const { statement, dialect, replacements } = source
-  const values: unknown[] = []
-  const numbers = new Map<number | Node, number>()
+export function print(source: Source, root: Node, edits: readonly Edit[] = []): Statement {
+  const printer = new Printer(source, root)
+  return { text: printer.print(root, edits), values: printer.values }
+}
 
-  function placeholder(node: K.ValueNode & OwnNode): string {
-    // A string of our own. Given a value, mysql2 could put it at a question mark inside one of the user's strings.
-    if (dialect.name === 'mysql' && node.index === undefined)
-      return `_utf8mb4 x'${Buffer.from(String(node.value)).toString('hex')}' COLLATE utf8mb4_bin`
-    const id = node.index ?? node
-    if (dialect.name === 'mysql' || !numbers.has(id)) numbers.set(id, values.push(node.value))
-    if (node.type) return `($${numbers.get(id)}::${node.type})`
-    return dialect.name === 'mysql' ? '?' : `$${numbers.get(id)}`
+/** Prints one statement, and collects its values. */
+class Printer {
+  readonly values: unknown[] = []
+  readonly #source: Source
+  readonly #root: Node
+  /** On Postgres, the number of each parameter so far: by its index in the user's values, or by the node of our own. */
+  readonly #numbers = new Map<number | Node, number>()
+
+  constructor(source: Source, root: Node) {
+    this.#source = source
+    this.#root = root
   }
 
-  function printSpan(span: Span, edits: readonly Edit[]): string {
-    const isInsertion = ({ start, end }: Span): number => Number(start === end)
+  print(node: OwnNode, outerEdits: readonly Edit[]): string {
+    const edits = node.edits ?? outerEdits
+    if (node.span) return this.#printSpan(node.span, edits)
+    if (node.written) return this.print(node.written, edits)
+    if (is(node, 'ValueNode')) return this.#placeholder(node)
+    if (is(node, 'IdentifierNode')) return this.#source.dialect.quote(node.name)
+    if (is(node, 'SelectQueryNode')) {
+      const text = selectSql(node, (part) => this.print(part, edits))
+      return node === this.#root ? text : `(${text})`
+    }
+    if (!is(node, 'RawNode')) return this.print(expand(node), edits)
+    let text = ''
+    for (const [at, fragment] of node.sqlFragments.entries()) {
+      const parameter = node.parameters[at]
+      text += fragment
+      if (parameter) text += this.print(parameter, edits)
+    }
+    return text
+  }
+
+  #placeholder(node: K.ValueNode & OwnNode): string {
+    if (this.#source.dialect.name === 'mysql') {
+      // A string of our own. Given a value, mysql2 could put it at a question mark inside one of the user's strings.
+      if (node.index === undefined)
+        return `_utf8mb4 x'${Buffer.from(String(node.value)).toString('hex')}' COLLATE utf8mb4_bin`
+      this.values.push(node.value)
+      return '?'
+    }
+    const id = node.index ?? node
+    if (!this.#numbers.has(id)) {
+      this.values.push(node.value)
+      this.#numbers.set(id, this.values.length)
+    }
+    const number = this.#numbers.get(id)
+    return node.type ? `($${number}::${node.type})` : `$${number}`
+  }
+
+  /** The user's text, with the changes that lie in it. Of nested changes, only the outermost applies. */
+  #printSpan(span: Span, edits: readonly Edit[]): string {
+    const { statement, replacements } = this.#source
     const changes = [...replacements, ...edits, ...statement.parameters]
       .filter(({ start, end }) => start >= span.start && end <= span.end)
-      .sort((a, b) => a.start - b.start || isInsertion(b) - isInsertion(a) || b.end - a.end)
-    let [text, offset, replacedTo] = ['', span.start, -1]
+      .sort(byPosition)
+    let text = ''
+    let offset = span.start
+    let replacedTo = -1
     for (const change of changes) {
       if (change.start < offset || change.end <= replacedTo) continue
       text += statement.text.slice(offset, change.start)
-      text +=
-        'text' in change
-          ? change.text
-          : visit('node' in change ? change.node : parameterNode(source, change), edits)
+      if ('text' in change) text += change.text
+      else if ('node' in change) text += this.print(change.node, edits)
+      else text += this.print(parameterNode(this.#source, change), edits)
       offset = change.end
       if ('node' in change) replacedTo = offset
     }
     return text + statement.text.slice(offset, span.end)
   }
+}
 
-  function visit(node: OwnNode, outer: readonly Edit[]): string {
-    const edits = node.edits ?? outer
-    if (node.span) return printSpan(node.span, edits)
-    if (node.written) return visit(node.written, edits)
-    if (is(node, 'ValueNode')) return placeholder(node)
-    if (is(node, 'IdentifierNode')) return dialect.quote(node.name)
-    if (is(node, 'SelectQueryNode')) {
-      const text = selectSql(node, (part) => visit(part, edits))
-      return node === root ? text : `(${text})`
-    }
-    if (!is(node, 'RawNode')) return visit(expand(node), edits)
-    const { sqlFragments, parameters } = node
-    return sqlFragments.reduce(
-      (text, fragment, at) =>
-        text + fragment + (parameters[at] ? visit(parameters[at], edits) : ''),
-      '',
-    )
-  }
-
-  return { text: visit(root, rootEdits), values }
+/** At one offset, insertions come first, and then the longest span. */
+function byPosition(one: Span, other: Span): number {
+  const isInsertion = ({ start, end }: Span): number => Number(start === end)
+  return one.start - other.start || isInsertion(other) - isInsertion(one) || other.end - one.end
 }

@@ -1,10 +1,10 @@
 /** What a migration reads of the catalog. It uses no cache, because its own changes are not committed yet. */
 
 import { textOf } from '../../../core/sql/join/runner.ts'
+import { quoteNames } from '../database/literals.ts'
 import type { Shard } from '../database/shard.ts'
 import { digestOf } from '../guard/settings.ts'
 import type { ShardSet } from '../map/shard-map.ts'
-import { quoteNames } from '../resharding/schema/engine.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
 import { ask } from './connections.ts'
 import type { DdlContext } from './ddl/context.ts'

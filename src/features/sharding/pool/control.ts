@@ -42,14 +42,18 @@ export async function executeControl(
 
 function setModes(session: SessionState, modes: Characteristics): void {
   const { context, transaction } = session
-  const isMysql = context.engine === 'mysql'
-  const isTooLate = isMysql || (transaction?.first && (modes.isolation || !modes.readOnly))
-  if (transaction && isTooLate) {
-    const when = isMysql ? 'the transaction starts' : 'any query'
-    throw databaseError(context, 'active', `SET TRANSACTION must be called before ${when}`)
+  const tooLateError = (when: string): Error =>
+    databaseError(context, 'active', `SET TRANSACTION must be called before ${when}`)
+  if (context.engine === 'mysql') {
+    if (transaction) throw tooLateError('the transaction starts')
+    session.nextModes = withModes(session.nextModes, modes)
+    return
   }
-  if (transaction) transaction.characteristics = withModes(transaction.characteristics, modes)
-  else if (isMysql) session.nextModes = withModes(session.nextModes, modes)
+  if (transaction === undefined) return
+  // Postgres allows READ ONLY at any time.
+  const isOnlyReadOnly = modes.readOnly && !modes.isolation
+  if (transaction.first && !isOnlyReadOnly) throw tooLateError('any query')
+  transaction.characteristics = withModes(transaction.characteristics, modes)
 }
 
 async function executeSavepoint(
@@ -65,9 +69,8 @@ async function executeSavepoint(
     throw databaseError(context, 'noTransaction', `SAVEPOINT ${problem}`)
   }
   const name = isMysql ? written.toLowerCase() : written
-  await (action === 'savepoint'
-    ? transaction.savepoint(name)
-    : transaction.endSavepoint(name, action))
+  if (action === 'savepoint') await transaction.savepoint(name)
+  else await transaction.endSavepoint(name, action)
   session.abortedBy = undefined
 }
 
@@ -76,16 +79,15 @@ export async function endTransaction(
   command: 'COMMIT' | 'ROLLBACK',
 ): Promise<void> {
   const { transaction } = session
-  Object.assign(session, {
-    transaction: undefined,
-    isAfterDdl: false,
-    abortedBy: undefined,
-    nextModes: undefined,
-  })
+  session.transaction = undefined
+  session.isAfterDdl = false
+  session.abortedBy = undefined
+  session.nextModes = undefined
+  if (transaction === undefined) return
   // On MySQL a rollback does not undo SET.
-  if (transaction && session.context.engine === 'mysql')
-    session.settings = transaction.progress.sessionSettings
-  if (transaction) await (command === 'COMMIT' ? commit(transaction) : transaction.rollback())
+  if (session.context.engine === 'mysql') session.settings = transaction.progress.sessionSettings
+  if (command === 'COMMIT') await commit(transaction)
+  else await transaction.rollback()
 }
 
 export async function executeDdl(

@@ -2,6 +2,7 @@
  * One connection of `shards().pool()`. It dispatches each statement by its kind, and leaves the transaction after an error as one
  * database would.
  */
+
 import {
   ClosedError,
   ConfigurationError,
@@ -9,9 +10,11 @@ import {
   UnavailableError,
 } from '../../../core/errors/errors.ts'
 import { postgresProbe } from '../../../core/sql/join/open-check.ts'
+import type { Router } from '../map/router.ts'
 import { introspect, readsOnlyCatalog } from '../migrate/introspection.ts'
 import { completeCommit, executeInHistory, executeInMigration } from '../migrate/pool.ts'
 import { executeStatement } from '../routing/execute.ts'
+import { isInTransaction } from '../sql/pool/clients.ts'
 import { noSettings } from '../sql/pool/settings.ts'
 import type { PoolSession, SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import { missingValueError, unsupportedSql } from '../sql/refusal.ts'
@@ -65,19 +68,21 @@ export function createSession(context: PoolContext): PoolSession {
   }
 }
 
-/** SERVER_STATUS_IN_TRANS of the protocol. */
-const inTransaction = 1
+const mysqlDeadlock = 1213
+/** A changed record, a lock wait timeout and a full lock table. The server's settings decide whether they end the transaction. */
+const mysqlMayRollBack = [1020, 1205, 1206]
 
 async function afterError(session: SessionState, error: unknown): Promise<void> {
   const { transaction, context } = session
-  if (context.engine === 'postgres' && transaction) session.abortedBy ??= { error }
   if (transaction === undefined) return
+  if (context.engine === 'postgres') session.abortedBy ??= { error }
   const { errno } = Object(error)
-  let hasEnded = errno === 1213
-  // With these, the server's settings decide.
-  for (const local of [1020, 1205, 1206].includes(errno) ? transaction.locals.values() : []) {
-    const answer = await local.send({ text: 'DO 0', values: [] }).catch(() => [])
-    hasEnded ||= !(Object(answer)[0]?.serverStatus & inTransaction)
+  let hasEnded = errno === mysqlDeadlock
+  if (mysqlMayRollBack.includes(errno)) {
+    for (const local of transaction.locals.values()) {
+      const answer = await local.send({ text: 'DO 0', values: [] }).catch(() => [])
+      if (!isInTransaction(answer)) hasEnded = true
+    }
   }
   if (hasEnded) await endTransaction(session, 'ROLLBACK')
   else if (transaction.failure) await transaction.rollback()
@@ -220,10 +225,11 @@ function executeCommand(
   if (keyword === 'merge' && context.engine === 'postgres' && !transaction?.progress.migration)
     return executeMerge(session, request)
   if (/^discard\s+all$/i.test(text)) return resetAll(session, 'DISCARD')
-  if (kind === 'show' && !/^show\s+(count|warnings|errors)\b/i.test(text))
-    return context.engine === 'postgres'
-      ? sendTableless(session, request)
-      : readCatalog(session, request)
+  // Warnings belong to a connection, which the pool may no longer have.
+  if (kind === 'show' && !/^show\s+(count|warnings|errors)\b/i.test(text)) {
+    const send = context.engine === 'postgres' ? sendTableless : readCatalog
+    return send(session, request)
+  }
   throw unsupportedSql(
     `The pool cannot tell in which database this ${keyword.toUpperCase()} statement belongs`,
     'Run it in shard(key).transaction() or each(), or on the pool of one database',
@@ -253,23 +259,33 @@ async function executeQuery(
   if (effect && tables.length === 0) return executeBound(session, facts, request)
   if (effect && !session.transaction?.lastWriter) throw lastValueError(facts)
 
-  const isSharded = (name: string) => set.logicalTables.has(name) || set.broadcast.includes(name)
+  const usesShards = tables.some(
+    (name) => set.logicalTables.has(name) || set.broadcast.includes(name),
+  )
   const isMigrating = session.context.forMigrations || session.isAfterDdl
-  if (session.transaction?.progress.migration || (isMigrating && tables.some(isSharded)))
+  if (session.transaction?.progress.migration || (isMigrating && usesShards))
     return executeInMigration(session, statement, request)
-  const router =
-    open.current ??
-    (await open().catch((error: unknown) => {
-      // A migration runner uses its own tables before it has created the sharded ones.
-      const isEarly = error instanceof ConfigurationError || outcomeOf(error) === 'invalid'
-      if (!isEarly || (tables.some(isSharded) && !session.context.hasRunDdl)) throw error
-    }))
+  const router = open.current ?? (await openUnlessEarly(session.context, usesShards))
   if (router) {
     const access = new StatementAccess(session, router, facts)
     return access.run(() => executeStatement(access, statement, request))
   }
-  if (tables.some(isSharded)) return executeInMigration(session, statement, request)
+  if (usesShards) return executeInMigration(session, statement, request)
   return sendUnsharded(session, request, facts.isWrite)
+}
+
+/** Returns `undefined` for a migration runner, which uses its own tables before it has created the sharded ones. */
+async function openUnlessEarly(
+  context: PoolContext,
+  usesShards: boolean,
+): Promise<Router | undefined> {
+  try {
+    return await context.open()
+  } catch (error) {
+    const mayLackTables = error instanceof ConfigurationError || outcomeOf(error) === 'invalid'
+    if (!mayLackTables || (usesShards && !context.hasRunDdl)) throw error
+    return undefined
+  }
 }
 
 /**
@@ -285,12 +301,8 @@ async function executeOwn(
   const { context, transaction } = session
   requireUsable(session)
   const { boundTo, keys } = transaction?.progress ?? {}
-  if (
-    !transaction ||
-    context.isAtomic ||
-    boundTo === unshardedTables ||
-    (!followsKey && !boundTo)
-  ) {
+  const needsOnlyDefault = boundTo === unshardedTables || (!followsKey && !boundTo)
+  if (!transaction || context.isAtomic || needsOnlyDefault) {
     requireDefault(context, `Holdfast's ${name}`)
     if (transaction && isWrite) transaction.progress.hasOwnWrites = true
     return sendUnsharded(session, request, isWrite)
@@ -298,13 +310,14 @@ async function executeOwn(
   const [fenced] = keys?.values() ?? []
   if (followsKey && fenced) return fenced.local.send(request)
   const atomic = "use pool({ acrossShards: 'atomic' }), with the node's database as defaultDatabase"
-  throw followsKey
-    ? unsupportedSql(
-        `A row of ${name} belongs in the database of the transaction's shard key, and it has none yet`,
-        `First write a row of the key, or lock one with SELECT … FOR UPDATE; or ${atomic}`,
-      )
-    : unsupportedSql(
-        `Holdfast's ${name} is in one database, and ${boundTo} can be in another`,
-        `To commit both, ${atomic}`,
-      )
+  if (followsKey) {
+    throw unsupportedSql(
+      `A row of ${name} belongs in the database of the transaction's shard key, and it has none yet`,
+      `First write a row of the key, or lock one with SELECT … FOR UPDATE; or ${atomic}`,
+    )
+  }
+  throw unsupportedSql(
+    `Holdfast's ${name} is in one database, and ${boundTo} can be in another`,
+    `To commit both, ${atomic}`,
+  )
 }

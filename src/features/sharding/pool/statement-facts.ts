@@ -75,11 +75,10 @@ function findFacts({ tree, text, parameters }: ParsedStatement): StatementFacts 
   const tables = nodes.flatMap((node) =>
     node.kind === 'table' && !isCommonTable(tree, node) ? [node.name.name] : [],
   )
-  const assigns = nodes.some((node) =>
-    node.kind === 'variable'
-      ? /^\s*:=/.test(text.slice(node.end))
-      : 'extras' in node && node.extras.some(({ name }) => name === 'into'),
-  )
+  const assigns = nodes.some((node) => {
+    if (node.kind === 'variable') return /^\s*:=/.test(text.slice(node.end))
+    return 'extras' in node && node.extras.some(({ name }) => name === 'into')
+  })
   if (assigns) {
     throw unsupportedSql(
       'The result of := or SELECT … INTO would stay in one database',

@@ -4,9 +4,9 @@
  * A value is locked in every database that the check reads, in the order of their names. So writers queue in the first one, which
  * sees their deadlocks, and a resharding cannot give two writers different places for one lock.
  */
+import { textLiteral } from '../database/literals.ts'
 import type { Shard } from '../database/shard.ts'
 import { digestOf } from '../guard/settings.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { pagesOf } from '../sql/list.ts'
 import { databaseError, isConnectionLost, lostError } from './errors.ts'
 import { randomLockWaitMs } from './local-transaction.ts'
@@ -74,8 +74,9 @@ async function lockOnMysql(
   const hold = (name: string): string => `GET_LOCK('${name}', ${seconds})`
   const pass = (name: string): string => `${hold(name)} AND ${releaseSql(name)}`
   const isBulk = names.has(whole) || names.size + values.length > namedLocksMax
-  const held = isBulk ? [whole].filter((name) => !names.has(name)) : values
-  const steps = [...held.map(hold), ...(isBulk ? values : [whole]).map(pass)]
+  const held = (isBulk ? [whole] : values).filter((name) => !names.has(name))
+  const awaited = isBulk ? values : [whole]
+  const steps = [...held.map(hold), ...awaited.map(pass)]
   for (const name of held) names.add(name)
   for (const page of pagesOf(steps, namesPerStatement)) {
     const [row] = await lent.ask(`SELECT ${page.join(' AND ')} AS got`).catch((error: unknown) => {
@@ -102,8 +103,11 @@ export async function lockValues(
   const holdsLocks = progress.writers.size > 0 || transaction.lockHolder || session.pinned
   const waitMs = randomLockWaitMs(context)
   await lock(transaction, first as Shard, values, holdsLocks ? waitMs : undefined)
-  for (const shard of others)
-    await (isPostgres ? transaction.localOf(shard) : transaction.lockSessionOf(shard))
+  // Connections are taken one at a time and in order. The locks can then be requested together.
+  for (const shard of others) {
+    if (isPostgres) await transaction.localOf(shard)
+    else await transaction.lockSessionOf(shard)
+  }
   const locking = others.map((shard) => lock(transaction, shard, values, waitMs))
   await Promise.allSettled(locking)
   await Promise.all(locking)

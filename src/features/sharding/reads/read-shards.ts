@@ -2,12 +2,14 @@
  * Reads outside a transaction. A result counts only if its shard held the same buckets throughout; otherwise the whole read runs
  * again. A move therefore neither hides nor duplicates a row.
  */
+
 import { isHoldfastError, outcomeOf } from '../../../core/errors/errors.ts'
 import { timeoutExecutor } from '../../../core/resilience/timeout.ts'
 import { selectHead } from '../database/ownership.ts'
 import { inEnvelope, type Steps, shardError } from '../database/shard.ts'
 import type { Router, ShardView } from '../map/router.ts'
 import type { ReadScope, ReadShards, ReadTarget } from '../pool/types.ts'
+import type { ReplicaReads } from '../read-write-split/replica-reads.ts'
 import { isTableRebuilt } from './rebuilt-tables.ts'
 import { repeatRead } from './repeat-read.ts'
 
@@ -47,8 +49,8 @@ export function readShards(router: Router, options: ReadOptions = {}): ReadShard
     work: (targets: readonly ReadTarget[]) => Promise<Result>,
     isRepeat: boolean,
   ): Promise<Result> {
-    const views =
-      (!isRepeat && router.cachedViews(buckets)) || (await router.locate(buckets, signal))
+    const cached = isRepeat ? undefined : router.cachedViews(buckets)
+    const views = cached ?? (await router.locate(buckets, signal))
     return work(views.map((view) => createTarget(router, view, options, isRepeat)))
   }
 
@@ -77,15 +79,11 @@ export function readShards(router: Router, options: ReadOptions = {}): ReadShard
   const canRepeat = (error: unknown): boolean | Promise<boolean> =>
     isStale(error) || (!isFinal(error) && router.reload(error))
 
-  return (scope, work) =>
-    repeatRead(
-      router,
-      (isRepeat) =>
-        scope === 'any' || scope.length === 0
-          ? attemptAny(work, isRepeat)
-          : attempt(bucketsOf(scope), work, isRepeat),
-      canRepeat,
-    )
+  return (scope, work) => {
+    if (scope === 'any' || scope.length === 0)
+      return repeatRead(router, (isRepeat) => attemptAny(work, isRepeat), canRepeat)
+    return repeatRead(router, (isRepeat) => attempt(bucketsOf(scope), work, isRepeat), canRepeat)
+  }
 }
 
 const isStale = (error: unknown): boolean => error instanceof StaleView || isTableRebuilt(error)
@@ -104,9 +102,8 @@ function createTarget(
   /** Returns `undefined` if the server is not at the version of the view. */
   async function atVersion<Result>(connection: unknown, work: Work<Result>) {
     const { rows } = await shard.dialect.run(connection, selectHead(shard))
-    return Number(rows[0]?.version) === view.version
-      ? { result: await work(connection) }
-      : undefined
+    if (Number(rows[0]?.version) !== view.version) return undefined
+    return { result: await work(connection) }
   }
 
   const inSnapshot = <Result>(connection: unknown, work: Work<Result>) =>
@@ -127,20 +124,26 @@ function createTarget(
     return isForPool ? run() : timeoutExecutor(node.runtime, { timeoutMs }).execute(run)
   }
 
+  function onAnyServer<Result>(replicas: ReplicaReads, work: Work<Result>, isSnapshot: boolean) {
+    const reading = replicas.read({
+      signal,
+      onReplica: (connection) => onReplica(connection, work, isSnapshot),
+      onPrimary: () => onPrimary(work, isSnapshot),
+    })
+    return reading.catch((error: unknown) => {
+      throw isForPool || error instanceof StaleView ? error : shardError(shard.name, error)
+    })
+  }
+
   async function use<Result>(work: Work<Result>, isSnapshot = false): Promise<Result> {
     const replicas = isPrimary || isRepeat ? undefined : shard.replicas
     // A snapshot costs more, but it lets a query finish even if it takes longer than the time between two moves.
     if ((isRepeat || isSnapshot) && !replicas && shard.dialect.name !== 'sqlite')
       return onPrimary(work, true)
     const result = await (replicas
-      ?.read({
-        signal,
-        onReplica: (connection) => onReplica(connection, work, isSnapshot),
-        onPrimary: () => onPrimary(work, isSnapshot),
-      })
-      .catch((error: unknown) => {
-        throw isForPool || error instanceof StaleView ? error : shardError(shard.name, error)
-      }) ?? shard.use(work, { signal, isForPool, isAutocommit: true }))
+      ? onAnyServer(replicas, work, isSnapshot)
+      : shard.use(work, { signal, isForPool, isAutocommit: true }))
+    // Within the view's lease the answer is synchronous, and needs no await.
     const confirmed = router.confirm(view)
     if (confirmed === true || (await confirmed)) return result
     throw new StaleView()
@@ -160,5 +163,6 @@ function* stepsAtVersion<Result>(
   steps: Steps<Result>,
 ): Steps<{ readonly result: Result } | undefined> {
   const { rows } = yield selectHead(shard)
-  return Number(rows[0]?.version) === version ? { result: yield* steps } : undefined
+  if (Number(rows[0]?.version) !== version) return undefined
+  return { result: yield* steps }
 }

@@ -20,7 +20,9 @@ const usedRebuiltSql = `SELECT relation::regclass::text AS name FROM pg_catalog.
 export async function requireNoRebuild(dialect: Dialect, tx: unknown): Promise<void> {
   if (dialect.name !== 'postgres') return
   const find = async (text: string) => (await dialect.run(tx, { text, values: [] })).rows[0]
-  const rebuilt = (await find(anyRebuiltSql)) && (await find(usedRebuiltSql))
+  const anyRebuilt = await find(anyRebuiltSql)
+  if (anyRebuilt === undefined) return
+  const rebuilt = await find(usedRebuiltSql)
   if (rebuilt === undefined) return
   throw new StoreBusyError(`a schema change rebuilt ${rebuilt.name} during a read; try again`, {
     details: { rebuilt: String(rebuilt.name) },
@@ -28,7 +30,7 @@ export async function requireNoRebuild(dialect: Dialect, tx: unknown): Promise<v
 }
 
 /** Returns whether a read failed for this reason, so that it can succeed in a new snapshot. */
-export const isTableRebuilt = (error: unknown): boolean =>
-  isHoldfastError(error)
-    ? error.details?.rebuilt !== undefined || isTableRebuilt(error.cause)
-    : Object(error).errno === tableDefinitionChanged
+export function isTableRebuilt(error: unknown): boolean {
+  if (!isHoldfastError(error)) return Object(error).errno === tableDefinitionChanged
+  return error.details?.rebuilt !== undefined || isTableRebuilt(error.cause)
+}

@@ -1,9 +1,12 @@
 /**
  * Finds unique values that a resharding would bring together in one table, and counters that would generate such values.
  */
+
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
+import { escapeForCondition, tupleSql } from '../database/literals.ts'
 import type { Steps } from '../database/shard.ts'
+import { query } from '../database/shard.ts'
 import {
   type CounterPair,
   describeRivals,
@@ -14,10 +17,9 @@ import {
 } from '../guard/uniqueness.ts'
 import { type CanonicalKey, canonicalKey, type KeyKind, keySeparator } from '../map/shard-key.ts'
 import type { ShardSet } from '../map/shard-map.ts'
+import { Walk } from './rows/chunks.ts'
 import { read } from './rows/copy.ts'
-import { escapeForCondition, keyColumns, type Selection, tupleSql } from './rows/row-sql.ts'
-import { nextChunk, startWalk } from './rows/row-steps.ts'
-import { query } from './schema/engine.ts'
+import { keyTextSql, type Selection } from './rows/row-sql.ts'
 import type { Side } from './schema/schema.ts'
 
 export interface Route {
@@ -77,7 +79,7 @@ function* readValues(
 ): Steps<{ key: string; tuple: string; to: string }[]> {
   const { dialect } = shard
   const rows =
-    yield* query(`SELECT ${dialect.keyText(keyColumns(dialect, plan, table))} AS label, ${tupleSql(dialect, selection.fields)} AS tuple
+    yield* query(`SELECT ${keyTextSql(dialect, plan, table)} AS label, ${tupleSql(dialect, selection.fields)} AS tuple
     FROM ${selection.table} WHERE ${selection.where}`)
   return rows.flatMap(({ label, tuple }) => {
     const key = textOf(label)
@@ -93,15 +95,15 @@ async function requireDistinctValues(
   { table, columns }: UniqueIndex,
 ): Promise<void> {
   const { dialect, name } = source.shard
-  const rivalsAt = (to: string): Side[] =>
-    plan.sides.filter(
-      ({ shard }) =>
-        to !== name &&
-        shard.name !== name &&
-        (shard.name === to
-          ? plan.routes.some(({ from }) => from === to)
-          : hasRoute(plan, shard.name, to)),
-    )
+  /** The other databases that send rows to this target, or keep rows as that target. */
+  function rivalsAt(to: string): Side[] {
+    if (to === name) return []
+    return plan.sides.filter(({ shard }) => {
+      if (shard.name === name) return false
+      if (shard.name === to) return plan.routes.some(({ from }) => from === to)
+      return hasRoute(plan, shard.name, to)
+    })
+  }
   const targets = plan.sides.map(({ shard }) => shard.name).filter((to) => hasRoute(plan, name, to))
   const fields = columns.flatMap(
     (column) => source.schema.catalog.get(table)?.find((field) => field.name === column) ?? [],
@@ -111,17 +113,18 @@ async function requireDistinctValues(
   if (hasEnum || targets.flatMap(rivalsAt).length === 0) return
   const quoted = columns.map(dialect.quote)
   const isSet = quoted.map((column) => `${column} IS NOT NULL`).join(' AND ')
-  const walk = startWalk({ table: dialect.quote(table), fields, where: isSet }, fields)
+  const walk = new Walk(dialect, { table: dialect.quote(table), fields, where: isSet }, fields)
   while (!walk.isDone) {
     walk.rows = Math.min(walk.rows, lookupsMax)
-    const chunk = await read(source, nextChunk(dialect, walk))
+    const chunk = await read(source, walk.next())
     const values = await read(source, readValues(plan, source, table, chunk))
     for (const to of targets) {
-      const tuples = values.flatMap((value) =>
-        value.to === to ? `(${escapeForCondition(dialect, value.tuple)})` : [],
-      )
+      const tuples = values
+        .filter((value) => value.to === to)
+        .map(({ tuple }) => `(${escapeForCondition(dialect, tuple)})`)
+      if (tuples.length === 0) continue
       const where = `(${quoted}) IN (${dialect.name === 'sqlite' ? 'VALUES ' : ''}${tuples})`
-      for (const other of tuples.length > 0 ? rivalsAt(to) : []) {
+      for (const other of rivalsAt(to)) {
         const equal = await read(other, readValues(plan, other, table, { ...chunk, where }))
         const rival = equal.find((value) => other.shard.name === to || value.to === to)
         if (rival === undefined) continue

@@ -15,20 +15,19 @@ import {
   type Move,
   unfreeze,
 } from '../database/ownership.ts'
-import type { Steps } from '../database/shard.ts'
+import type { Shard, Steps } from '../database/shard.ts'
 import { type CanonicalKey, canonicalKey, keySeparator } from '../map/shard-key.ts'
 import { findRowLog } from '../row-log/log.ts'
 import { findUnloggedTable, rowLogMark } from '../row-log/moving-rows.ts'
 import { readIdColumns } from '../row-log/row-ids.ts'
-import { type AuxiliarySync, createAuxiliarySync } from './auxiliary/sync.ts'
+import { AuxiliarySync } from './auxiliary/sync.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
-import { type CopyContext, pageKeysMax } from './rows/copy.ts'
+import { type CopyContext, pageKeysMax, repeatThrottled, type Throttle } from './rows/copy.ts'
 import { copyChanges } from './rows/row-copy.ts'
 import { cleanUp } from './rows/row-delete.ts'
 import { copyLoggedRows } from './rows/row-events.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { verify } from './rows/verification.ts'
-import { statements } from './schema/engine.ts'
 import { columnList, type Side } from './schema/schema.ts'
 import { type MovingContext, waitForCopies, waitForStandbys } from './standbys.ts'
 
@@ -57,35 +56,34 @@ const idleShare = 0.05
 export const schemaStamp = (catalog: Catalog): string =>
   `${textHash()(columnList(catalog).join()).high}.`
 
-/** Calls `page` until it returns `true`, with the throttle in between. */
-export async function repeatThrottled(mover: Mover, page: () => Promise<boolean>): Promise<void> {
-  const throttle = createThrottle(mover)
-  while (!(await page())) await throttle(true)
-}
-
 export async function deleteMovedRows(mover: Mover, side: Side): Promise<void> {
   await waitForCopies(mover, side.shard)
   await cleanUp(side, mover, createThrottle(mover))
 }
 
-/**
- * Pages have a bounded size, so a long one shows a slow database, which then gets as much idle time as the page was late.
- * @param pauseEndMs by the monotonic clock, if writes are paused. Then there is no time to throttle.
- */
-function createThrottle(
-  { node, signal, pauseMaxMs, progress }: Mover,
-  pauseEndMs?: number,
-): CopyContext['throttle'] {
+/** Pages have a bounded size, so a long one shows a slow database, which then gets as much idle time as the page was late. */
+export function createThrottle({ node, signal, progress }: Mover): Throttle {
   const { clock, timers } = node.runtime
   let sinceMs = clock.monotonicMs()
   return async (hasWritten) => {
-    if (pauseEndMs !== undefined && clock.monotonicMs() >= pauseEndMs)
-      throw new PauseExceededError(`the last copy took more than pauseMaxMs (${pauseMaxMs})`)
-    if (pauseEndMs === undefined) await progress.saveIfDue()
+    await progress.saveIfDue()
     const busyMs = clock.monotonicMs() - sinceMs
     if (busyMs < busyMaxMs) return
     const idleMs = Math.min(1_000, Math.max(busyMs * idleShare, busyMs - healthyPageMs))
-    await sleep(timers, hasWritten && pauseEndMs === undefined ? idleMs : 1, { signal })
+    await sleep(timers, hasWritten ? idleMs : 1, { signal })
+    sinceMs = clock.monotonicMs()
+  }
+}
+
+/** While writes are paused there is no time to rest. @param endMs by the monotonic clock. */
+function createPauseThrottle({ node, signal, pauseMaxMs }: Mover, endMs: number): Throttle {
+  const { clock, timers } = node.runtime
+  let sinceMs = clock.monotonicMs()
+  return async () => {
+    if (clock.monotonicMs() >= endMs)
+      throw new PauseExceededError(`the last copy took more than pauseMaxMs (${pauseMaxMs})`)
+    if (clock.monotonicMs() - sinceMs < busyMaxMs) return
+    await sleep(timers, 1, { signal })
     sinceMs = clock.monotonicMs()
   }
 }
@@ -99,11 +97,11 @@ export function* findLoggingObstacle(
     return 'triggers of the sharded tables run for moved rows; on MySQL, let them test @holdfast_resharding'
   if ((yield* findRowLog(shard)) === undefined)
     return 'the mover cannot use holdfast_shard_row; apply the migrations, and grant SELECT, INSERT and DELETE on it'
-  const table = shard.dialect.name === 'sqlite' ? undefined : yield* findUnloggedTable(mover, shard)
-  return (
-    table &&
-    `${table} lacks the current triggers of the guard; start a process with guard: true that may create them`
-  )
+  // On SQLite each connection has its own triggers, which the writer checks.
+  if (shard.dialect.name === 'sqlite') return undefined
+  const table = yield* findUnloggedTable(mover, shard)
+  if (table === undefined) return undefined
+  return `${table} lacks the current triggers of the guard; start a process with guard: true that may create them`
 }
 
 export async function moveGroups(
@@ -111,14 +109,9 @@ export async function moveGroups(
   sides: Pick<CopyContext, 'source' | 'target'>,
   groups: readonly Move[],
 ): Promise<void> {
-  const { node, signal, tables, kinds, broadcast } = mover
-  const all = groups.flatMap(({ buckets }) => buckets)
-  const syncAuxiliary = createAuxiliarySync(
-    node.runtime,
-    signal,
-    all,
-    mover.appShard(sides.target.shard.name),
-  )
+  const { tables, kinds, broadcast } = mover
+  const allBuckets = groups.flatMap(({ buckets }) => buckets)
+  const auxiliary = new AuxiliarySync(mover, allBuckets)
   const page = { keys: pageKeysMax }
   const source = sides.source.shard
   const reach = await source.read(readReach(source, broadcast, [...tables.keys()]))
@@ -135,10 +128,10 @@ export async function moveGroups(
       isLogged: group.moveId.endsWith(rowLogMark),
       bucketOfKey: (key: string) => mover.bucketOf(canonicalKey(key.split(keySeparator), kinds)),
       buckets: group.buckets,
-      onCopied: mover.progress.onCopied,
+      onCopied: (rows: number, key: string | undefined) => mover.progress.onCopied(rows, key),
       throttle: createThrottle(mover),
     }
-    await moveGroup(mover, copy, group, syncAuxiliary)
+    await moveGroup(mover, copy, group, auxiliary)
   }
 }
 
@@ -146,53 +139,68 @@ async function moveGroup(
   mover: Mover,
   copy: CopyContext,
   move: Move,
-  syncAuxiliary: AuxiliarySync,
+  auxiliary: AuxiliarySync,
 ): Promise<void> {
-  const [source, target] = [copy.source.shard, copy.target.shard]
-  const { buckets } = copy
-  const { pauseMaxMs, signal } = mover
+  const source = copy.source.shard
+  const target = copy.target.shard
   const { clock, timers } = mover.node.runtime
-  const markArriving = target.sql(
-    `UPDATE ${bucketsByKey(target)} SET state = 'arriving', peer = ?, move_id = ?
-     WHERE scope = ? AND bucket IN (${buckets}) AND state = 'left'`,
-    source.name,
-    move.moveId,
-    target.scope,
-  )
-  await target.write(
-    statements(addBuckets(target, buckets, 'left'), markArriving, incrementVersion(target)),
-  )
+  await target.write(markArriving(target, source, move))
   await catchUp({ ...copy, isVerifiedLater: true })
   await verify(copy, () => catchUp(copy))
   await waitForStandbys(mover, target)
   await shrinkBacklog(mover, async () => {
-    await syncAuxiliary(copy, relayMs)
+    await auxiliary.sync(copy, relayMs)
     await catchUp(copy)
   })
 
   const startMs = clock.monotonicMs()
-  await transition(source, { ...move, from: 'leaving', state: 'frozen', pauseMaxMs })
-  try {
-    const paused = { ...copy, throttle: createThrottle(mover, startMs + pauseMaxMs) }
-    await copyLoggedRows(paused)
-    while (!(await copyChanges(paused))) await paused.throttle(true)
-    await syncAuxiliary(paused, (startMs + pauseMaxMs - clock.monotonicMs()) / 2)
-    await transition(
-      source,
-      { ...move, from: 'frozen', state: 'left', pauseMaxMs },
-      leave(mover, copy),
-    )
-  } catch (error) {
-    // If this fails too, the writers unfreeze the buckets.
-    await source.write(unfreeze(source, buckets)).catch(() => {})
-    throw error
-  }
-  await target.write(completeMove(target, buckets, move.moveId))
+  await pauseAndSwitch(mover, copy, move, auxiliary)
   const pausedMs = clock.monotonicMs() - startMs
 
-  await mover.onMoved(buckets.length)
+  await mover.onMoved(move.buckets.length)
   for (const side of [copy.source, copy.target]) await deleteMovedRows(mover, side)
-  await sleep(timers, Math.min(1_000, pausedMs), { signal })
+  // The writes that have queued up get as much time as they have waited, before the next pause.
+  await sleep(timers, Math.min(1_000, pausedMs), { signal: mover.signal })
+}
+
+function* markArriving(target: Shard, source: Shard, { buckets, moveId }: Move): Steps<void> {
+  yield addBuckets(target, buckets, 'left')
+  yield target.sql(
+    `UPDATE ${bucketsByKey(target)} SET state = 'arriving', peer = ?, move_id = ?
+     WHERE scope = ? AND bucket IN (${buckets}) AND state = 'left'`,
+    source.name,
+    moveId,
+    target.scope,
+  )
+  yield incrementVersion(target)
+}
+
+async function pauseAndSwitch(
+  mover: Mover,
+  copy: CopyContext,
+  move: Move,
+  auxiliary: AuxiliarySync,
+): Promise<void> {
+  const source = copy.source.shard
+  const target = copy.target.shard
+  const { pauseMaxMs } = mover
+  const { clock } = mover.node.runtime
+  const endMs = clock.monotonicMs() + pauseMaxMs
+  await transition(source, { ...move, from: 'leaving', state: 'frozen', pauseMaxMs })
+  try {
+    // Both logs must end up empty: whatever is left in them at the switch is lost. Events come first, because they can log keys.
+    const paused = { ...copy, throttle: createPauseThrottle(mover, endMs) }
+    await copyLoggedRows(paused)
+    await repeatThrottled(paused.throttle, () => copyChanges(paused))
+    await auxiliary.sync(paused, (endMs - clock.monotonicMs()) / 2)
+    const switchOver = { ...move, from: 'frozen', state: 'left', pauseMaxMs } as const
+    await transition(source, switchOver, leave(mover, copy))
+  } catch (error) {
+    // If this fails too, the writers unfreeze the buckets.
+    await source.write(unfreeze(source, move.buckets)).catch(() => {})
+    throw error
+  }
+  await target.write(completeMove(target, move.buckets, move.moveId))
 }
 
 /** The pause has to copy what was written during the last round, so rounds are repeated while they get much shorter. */
@@ -201,7 +209,8 @@ async function shrinkBacklog(
   round: () => Promise<void>,
 ): Promise<void> {
   const { clock } = node.runtime
-  for (let previousMs = Number.POSITIVE_INFINITY; ; ) {
+  let previousMs = Number.POSITIVE_INFINITY
+  for (;;) {
     const startMs = clock.monotonicMs()
     await round()
     const tookMs = clock.monotonicMs() - startMs
@@ -210,9 +219,11 @@ async function shrinkBacklog(
   }
 }
 
+/** Runs in the transaction of the switch, and fails it if the copy may have missed a column or a change. */
 function* leave(mover: Mover, { source, isLogged }: CopyContext): Steps<void> {
   const { shard, schema } = source
-  if (schemaStamp(yield* readCatalog(shard, mover.tables)) !== schemaStamp(schema.catalog)) {
+  const catalog = yield* readCatalog(shard, mover.tables)
+  if (schemaStamp(catalog) !== schemaStamp(schema.catalog)) {
     throw new UnavailableError(`the columns in "${shard.name}" have changed during the copy`)
   }
   const obstacle = isLogged ? yield* findLoggingObstacle(mover, source) : undefined
@@ -228,5 +239,6 @@ async function catchUp(copy: CopyContext): Promise<void> {
   const { rows } = await source.run(
     source.sql('SELECT coalesce(max(id), 0) AS id FROM holdfast_shard_change'),
   )
-  while (!(await copyChanges(copy, String(rows[0]?.id)))) await copy.throttle(true)
+  const lastId = String(rows[0]?.id)
+  await repeatThrottled(copy.throttle, () => copyChanges(copy, lastId))
 }

@@ -17,7 +17,8 @@ export async function openMoverShard(set: ShardSet, name: string): Promise<Shard
 
 /** A restored copy has the same name and buckets, but it does not see a write. @throws {ConfigurationError} */
 export async function requireSameDatabase(set: ShardSet, name: string): Promise<void> {
-  const [appShard, mover] = [getShard(set, name), set.moverShards?.get(name)]
+  const appShard = getShard(set, name)
+  const mover = set.moverShards?.get(name)
   if (mover === undefined) return
   const version = async () => Number((await mover.run(selectHead(mover))).rows[0]?.version)
   const before = await version()

@@ -1,10 +1,11 @@
 /**
  * The mover brings each bucket to the database that the goal names. It reads its progress from the databases, so starting,
- * resuming and rolling back are the same operation. `sharding/ownership.ts` describes the states of a bucket.
+ * resuming and rolling back are the same operation. `database/ownership.ts` describes the states of a bucket.
  */
+
 import { outcomeOf } from '../../../core/errors/errors.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import { keysPerPage, readKeys } from '../database/catalog.ts'
+import { keyPages, keysPerPage } from '../database/catalog.ts'
 import type { Statement } from '../database/dialects.ts'
 import {
   bucketsByKey,
@@ -20,32 +21,29 @@ import {
   unfreeze,
 } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
-import { type CanonicalKey, canonicalKey, keyText } from '../map/shard-key.ts'
+import { statements } from '../database/shard.ts'
+import { canonicalKey, keyText } from '../map/shard-key.ts'
 import { bucketsAt, getShard, misplacedError } from '../map/shard-map.ts'
 import { splitPeer } from '../map/split-ranges.ts'
 import { rowLogMark } from '../row-log/moving-rows.ts'
+import { pagesOf } from '../sql/list.ts'
 import {
+  createThrottle,
   deleteMovedRows,
   findLoggingObstacle,
   type Mover,
   moveGroups,
-  repeatThrottled,
   schemaStamp,
 } from './group-move.ts'
 import { setMoving, transition } from './mover-fence.ts'
-import { withAllRowsVisible } from './rows/copy.ts'
+import { repeatThrottled, withAllRowsVisible } from './rows/copy.ts'
 import { dropChanges } from './rows/row-copy.ts'
 import { dropEvents } from './rows/row-events.ts'
-import { statements } from './schema/engine.ts'
 import { readSide, requireMovable, requireSameSchema, type Side } from './schema/schema.ts'
 import { waitForStandbys } from './standbys.ts'
 
-function splitIntoGroups({ groupSize }: Mover, move: Move): readonly Move[] {
-  return Array.from({ length: Math.ceil(move.buckets.length / groupSize) }, (_, at) => ({
-    ...move,
-    buckets: move.buckets.slice(at * groupSize, (at + 1) * groupSize),
-  }))
-}
+const splitIntoGroups = ({ groupSize }: Mover, move: Move): Move[] =>
+  [...pagesOf(move.buckets, groupSize)].map((buckets) => ({ ...move, buckets }))
 
 /** What the id of a move says about it. A move that has another format than the present one begins again. */
 interface MoveFormat {
@@ -68,6 +66,7 @@ export async function moveBuckets(mover: Mover): Promise<MoveResult> {
   const { signal, node, goal } = mover
   const shards = [...mover.shards.values()]
   for (const shard of shards) await endPauses(mover, shard)
+  // Until their leases end, readers may not know that the databases are moving.
   await sleep(node.runtime.timers, readLeaseMs * 1.2, { signal })
   if (goal.length === 0) return stayInPlace(mover)
   const sides = new Map<string, Side>()
@@ -86,30 +85,36 @@ export async function moveBuckets(mover: Mover): Promise<MoveResult> {
     await deleteMovedRows(mover, side)
   }
   for (const source of sides.values()) {
-    const format = formats.get(source.shard.name) as MoveFormat
-    await beginLogging(mover, source.shard, format)
-    const moves = listMoves(await readHoldings(source.shard), 'leaving')
-    if (moves.length === 0) continue
-    if (format.rowLogObstacle !== undefined) {
-      const fields = {
-        name: mover.name,
-        database: source.shard.name,
-        reason: format.rowLogObstacle,
-      }
-      node.observer.event('reshardingRowsUnlogged', fields)
-    }
-    await scanKeys(mover, withAllRowsVisible(source))
-    for (const move of moves) {
-      const target = sides.get(getShard(mover, move.peer).name) as Side
-      requireSameSchema(source, target, 'columns')
-      await moveGroups(mover, { source, target }, splitIntoGroups(mover, move))
-    }
-    if (!mover.isRollback) await requireNoStrays(mover, withAllRowsVisible(source))
+    await moveOut(mover, source, formats.get(source.shard.name) as MoveFormat, sides)
   }
   // After this, no failover of a source can undo a move.
   if (!mover.isRollback) for (const shard of shards) await waitForStandbys(mover, shard)
   for (const shard of shards) await finish(mover, shard)
   return { owners: await readOwners(shards) }
+}
+
+/** Moves all buckets that must leave this database. */
+async function moveOut(
+  mover: Mover,
+  source: Side,
+  format: MoveFormat,
+  sides: ReadonlyMap<string, Side>,
+): Promise<void> {
+  const { shard } = source
+  await beginLogging(mover, shard, format)
+  const moves = listMoves(await readHoldings(shard), 'leaving')
+  if (moves.length === 0) return
+  if (format.rowLogObstacle !== undefined) {
+    const fields = { name: mover.name, database: shard.name, reason: format.rowLogObstacle }
+    mover.node.observer.event('reshardingRowsUnlogged', fields)
+  }
+  await scanKeys(mover, withAllRowsVisible(source))
+  for (const move of moves) {
+    const target = sides.get(getShard(mover, move.peer).name) as Side
+    requireSameSchema(source, target, 'columns')
+    await moveGroups(mover, { source, target }, splitIntoGroups(mover, move))
+  }
+  if (!mover.isRollback) await requireNoStrays(mover, withAllRowsVisible(source))
 }
 
 /** After a failed rollback: each bucket stays where it is. This must end, even if rows cannot be deleted. */
@@ -144,8 +149,8 @@ async function readOwners(shards: readonly Shard[]): Promise<MoveResult['owners'
 }
 
 async function finish(mover: Mover, shard: Shard): Promise<void> {
-  await repeatThrottled(mover, () => shard.write(dropChanges(shard, 'times')))
-  await repeatThrottled(mover, () => shard.write(dropEvents(shard)))
+  await repeatThrottled(createThrottle(mover), () => shard.write(dropChanges(shard, 'times')))
+  await repeatThrottled(createThrottle(mover), () => shard.write(dropEvents(shard)))
   await shard.write(setMoving(shard, false))
 }
 
@@ -153,22 +158,17 @@ async function finish(mover: Mover, shard: Shard): Promise<void> {
 async function requireNoStrays(mover: Mover, source: Shard): Promise<void> {
   const { buckets } = await readHoldings(source)
   for (const table of mover.tables) {
-    let keys: readonly CanonicalKey[] = []
-    await repeatThrottled(mover, async () => {
-      keys = await readKeys(source, table, mover.kinds, keys.at(-1))
+    const throttle = createThrottle(mover)
+    for await (const keys of keyPages(source, table, mover.kinds)) {
       const stray = keys.find((key) => !isHeld(buckets.get(mover.bucketOf(key))))
-      if (stray !== undefined)
-        throw misplacedError(
-          source,
-          table[0],
-          stray,
-          'expected every write to go through shard(key)',
-        )
-      return keys.length < keysPerPage
-    })
+      const advice = 'expected every write to go through shard(key)'
+      if (stray !== undefined) throw misplacedError(source, table[0], stray, advice)
+      if (keys.length === keysPerPage) await throttle(true)
+    }
   }
 }
 
+/** Ends the pauses that an earlier mover has left: back before the switch, and forward after it. */
 async function endPauses(mover: Mover, source: Shard): Promise<void> {
   const holdings = await readHoldings(source)
   for (const { buckets } of listMoves(holdings, 'frozen'))
@@ -193,7 +193,7 @@ async function cancelUnwantedMoves(
       await transition(source, { ...group, from: 'leaving', state: 'owned', pauseMaxMs })
     }
   }
-  await repeatThrottled(mover, () => source.write(dropChanges(source, 'keys')))
+  await repeatThrottled(createThrottle(mover), () => source.write(dropChanges(source, 'keys')))
 }
 
 /** Marks for deletion the rows that were copied by moves that their source has cancelled. */
@@ -246,14 +246,10 @@ async function scanKeys(mover: Mover, source: Shard): Promise<void> {
   const { rows } = await source.run({ text: probes.join(' UNION ALL '), values: [] })
   const filled = new Set(rows.map(({ at }) => Number(at)))
   for (const table of [...mover.tables].filter((_, at) => filled.has(at))) {
-    await repeatThrottled(mover, async () => {
-      const after = scanned.get(table[0])
-      const keys = await readKeys(
-        source,
-        table,
-        mover.kinds,
-        after && canonicalKey(after, mover.kinds),
-      )
+    const throttle = createThrottle(mover)
+    const stored = scanned.get(table[0])
+    const after = stored && canonicalKey(stored, mover.kinds)
+    for await (const keys of keyPages(source, table, mover.kinds, after)) {
       const leaving = new Map<string, number>()
       for (const key of keys) {
         const bucket = mover.bucketOf(key)
@@ -265,8 +261,7 @@ async function scanKeys(mover: Mover, source: Shard): Promise<void> {
       }
       const inserts = leaving.size > 0 ? [logKeys(source, 'change', leaving)] : []
       await source.write(statements(...inserts, saveScan(source, scanned)))
-      // A short page is the last: on a table that grows at its end, an empty one may never come.
-      return keys.length < keysPerPage
-    })
+      if (keys.length === keysPerPage) await throttle(true)
+    }
   }
 }

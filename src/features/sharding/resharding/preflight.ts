@@ -11,11 +11,17 @@ import {
   requireSuccessor,
 } from '../broadcast/membership.ts'
 import { requireSoundSchema } from '../check/check.ts'
-import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../database/catalog.ts'
+import {
+  keyPages,
+  keysPerPage,
+  readCatalog,
+  readKeyKinds,
+  readKeyPage,
+} from '../database/catalog.ts'
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
 import { installGuardBeforeMove } from '../guard/install.ts'
-import { type CanonicalKey, keyText } from '../map/shard-key.ts'
+import { keyText } from '../map/shard-key.ts'
 import { getShard, misplacedError, type ShardMap, type ShardSet } from '../map/shard-map.ts'
 import { bucketFinder, isRetired, type SplitPlan } from '../map/split-ranges.ts'
 import { requireNoStrandedRows } from './auxiliary/feature-tables.ts'
@@ -58,19 +64,8 @@ export async function preflight(
   await requireCopiesInDefault(set, map.owners, goal)
   for (const side of sides)
     await requireNoCrossKeyLinks(side, { tables: set.tables, kinds: map.kinds })
-  for (const [at, shard] of shards.entries()) {
-    if (map.owners.includes(shard.name)) continue
-    await ensureShardTables(set.node, shard)
-    // What a mover has left there is known, and is cleaned up.
-    if ((await findHoldings(shard))?.isMoving) continue
-    for (const table of set.tables) {
-      const [key] = await readKeys(sides[at]?.shard ?? shard, table, map.kinds)
-      if (key !== undefined)
-        throw misplacedError(shard, table[0], key, 'expected a new shard to be empty')
-    }
-    await shard.write(enrol(shard, map.placement, []))
-    await readHoldings(shard)
-  }
+  for (const side of sides)
+    if (!map.owners.includes(side.shard.name)) await enrolEmpty(set, map, side)
   for (const { name } of shards) await requireSameDatabase(set, name)
   await installGuardBeforeMove(set, map, shards)
   const splits = split ?? map.splits
@@ -89,21 +84,31 @@ export async function preflight(
   await requireNoCollisions(plan, catalogs)
 }
 
+async function enrolEmpty(set: ShardSet, map: ShardMap, side: Side): Promise<void> {
+  const shard = getShard(set, side.shard.name)
+  await ensureShardTables(set.node, shard)
+  // What a mover has left there is known, and is cleaned up.
+  if ((await findHoldings(shard))?.isMoving) return
+  for (const table of set.tables) {
+    const [row] = await readKeyPage(side.shard, table, map.kinds, { after: undefined })
+    if (row) throw misplacedError(shard, table[0], row.key, 'expected a new shard to be empty')
+  }
+  await shard.write(enrol(shard, map.placement, []))
+  // This fails if the database has been enrolled under another name.
+  await readHoldings(shard)
+}
+
 async function requireNoMisplacedRows(plan: MovePlan, shard: Shard): Promise<void> {
   // Copies that a mover has left would look misplaced. The next one tells them apart.
   if ((await readHoldings(shard)).isMoving) return
   for (const table of plan.tables) {
-    for (let keys: readonly CanonicalKey[] = []; ; await plan.pause()) {
-      keys = await readKeys(shard, table, plan.kinds, keys.at(-1))
+    for await (const keys of keyPages(shard, table, plan.kinds)) {
       const stray = keys.find((key) => plan.routeOf(key)?.from !== shard.name)
-      if (stray !== undefined)
-        throw misplacedError(
-          shard,
-          table[0],
-          stray,
-          `move or delete them first: the key is in "${plan.routeOf(stray)?.from}"`,
-        )
-      if (keys.length < keysPerPage) break
+      if (stray !== undefined) {
+        const advice = `move or delete them first: the key is in "${plan.routeOf(stray)?.from}"`
+        throw misplacedError(shard, table[0], stray, advice)
+      }
+      if (keys.length === keysPerPage) await plan.pause()
     }
   }
 }
@@ -126,13 +131,11 @@ async function requireAllTables(set: ShardSet, map: ShardMap, shard: Shard): Pro
 
 /** A foreign key that does not include the shard key may still link only rows of one key, so the rows decide. */
 async function requireNoCrossKeyLinks(side: Side, layout: Layout): Promise<void> {
-  for (const key of findLooseKeys(side, layout)) {
+  for (const key of findLooseKeys(side.schema.foreignKeys, layout.tables)) {
     const table = [key.childTable, layout.tables.get(key.childTable) ?? []] as const
-    let keys: readonly CanonicalKey[] = []
-    do {
-      keys = await readKeys(side.shard, table, layout.kinds, keys.at(-1))
+    for await (const keys of keyPages(side.shard, table, layout.kinds)) {
       if (keys.length > 0)
         await read(side, requireSameKey(side, layout, [key], 'referring', keys.map(keyText)))
-    } while (keys.length === keysPerPage)
+    }
   }
 }

@@ -36,7 +36,7 @@ import { adoptBroadcast } from '../broadcast/membership.ts'
 import { type Placement, requirePlacement, type ShardPlacement } from '../map/placement.ts'
 import { getShard, migratingNodes, type ShardMap, type ShardSet } from '../map/shard-map.ts'
 import { assignRanges, isRetired, planSplit, type SplitPlan } from '../map/split-ranges.ts'
-import { controlResharding, moverAbilities, type ReshardingState, toEnd } from './controller.ts'
+import { Controller, moverAbilities, type ReshardingState, toEnd } from './controller.ts'
 
 export interface ReshardingInput {
   /** The databases that hold buckets afterwards. One that is left out ends up empty. */
@@ -104,7 +104,7 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
         (table) =>
           moverAbilities.includes(table) || set.tables.has(table) || set.broadcast.includes(table),
       ),
-    work: (ownership) => controlResharding(set, ownership, lifecycle.signal),
+    work: (ownership) => new Controller(set, ownership, lifecycle.signal).run(),
     left: ({ key }) => waiters.onFinished(key, undefined),
   }
 
@@ -127,8 +127,11 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
   function warnIfDue(key: string): void {
     const nowMs = runtime.clock.monotonicMs()
     const dueMs = warnAtMs.get(key) ?? nowMs + unclaimedMs
-    warnAtMs.set(key, nowMs < dueMs ? dueMs : nowMs + remindMs)
-    if (nowMs < dueMs) return
+    if (nowMs < dueMs) {
+      warnAtMs.set(key, dueMs)
+      return
+    }
+    warnAtMs.set(key, nowMs + remindMs)
     node.observer.event('reshardingUnclaimed', { name, id: key.slice(prefix.length) })
   }
 
@@ -200,10 +203,11 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
       const reason = toStoredReason(givenReason, 1_000)
       const end: End = { status: 'rolled-back', reason }
       const all = await openDecisions()
-      const decided =
-        (await all.decide<unknown, End>(key, end, {
-          when: (decision) => decision === undefined,
-        })) ?? (await all.decide<unknown, End>(key, end, { followUp: true }))
+      // An id that has not begun is settled at once, so that a late `begin` finds it ended.
+      let decided = await all.decide<unknown, End>(key, end, {
+        when: (decision) => decision === undefined,
+      })
+      decided ??= await all.decide<unknown, End>(key, end, { followUp: true })
       return decided?.outcome.status === 'rolled-back'
     },
   }
@@ -270,16 +274,12 @@ function computeGoal(
   placement: Placement,
   databases: readonly string[],
 ): { readonly goal: readonly string[]; readonly split?: SplitPlan } {
-  if (
-    placement.placement === map.placement ||
-    map.splits?.placements.includes(placement.placement)
-  ) {
-    const { splits, kinds, owners } = map
-    return {
-      goal: splits
-        ? assignRanges(splits, placement, databases, kinds)
-        : placement.assign(databases, owners),
-    }
+  const { splits, kinds, owners } = map
+  const hasItsBuckets =
+    placement.placement === map.placement || splits?.placements.includes(placement.placement)
+  if (hasItsBuckets) {
+    if (splits) return { goal: assignRanges(splits, placement, databases, kinds) }
+    return { goal: placement.assign(databases, owners) }
   }
   const ranges = set.placement.rangesFor?.(map.kinds[0] === 'integer' ? 'bigint' : 'string')
   if (ranges === undefined || placement.rangesFor === undefined) {

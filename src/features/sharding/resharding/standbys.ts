@@ -136,11 +136,15 @@ function describeUnknown(
 async function mayHideStandbys({ primary, ask }: Servers): Promise<boolean> {
   const text = `SELECT 1 /*!80000 FROM information_schema.innodb_metrics LIMIT 1 */`
   if (primary.dialect.name !== 'mysql') return false
-  if (!Number((await ask(primary, 'SELECT @@log_bin AS value'))[0]?.value)) return false
-  return ask(primary, text).then(
-    () => false,
-    (error: unknown) => outcomeOf(error) === 'invalid' || Promise.reject(error),
-  )
+  const [binaryLog] = await ask(primary, 'SELECT @@log_bin AS value')
+  if (!Number(binaryLog?.value)) return false
+  try {
+    await ask(primary, text)
+    return false
+  } catch (error) {
+    if (outcomeOf(error) !== 'invalid') throw error
+    return true
+  }
 }
 
 /** @throws {ConfigurationError} */
@@ -151,8 +155,8 @@ export async function requireKnownStandbys(context: StandbyContext, shard: Shard
   const found = await readStandbys(servers)
   const problem = describeUnknown(servers, found)
   if (problem !== undefined) throw new ConfigurationError(problem)
-  if (servers.replicas.length > 0 || found.isSynchronous || !(await mayHideStandbys(servers)))
-    return
+  if (servers.replicas.length > 0 || found.isSynchronous) return
+  if (!(await mayHideStandbys(servers))) return
   const fields = { name: context.name, database: shard.name }
   context.node.observer.event('reshardingStandbysUnchecked', fields)
 }
@@ -182,7 +186,7 @@ async function findBehind(
 /** Waits until the standbys have received what the database has committed. @throws {UnavailableError} */
 export async function waitForStandbys(context: MovingContext, shard: Shard): Promise<void> {
   if (shard.dialect.name === 'sqlite') return
-  const cause = (): string => `it waits until the standbys of "${shard.name}" have the moved rows`
+  const cause = `it waits until the standbys of "${shard.name}" have the moved rows`
   await context.progress.during(cause, pollStandbys(context, shard))
 }
 
@@ -196,7 +200,7 @@ async function pollStandbys(context: StandbyContext, shard: Shard): Promise<void
   const identity = await readIdentity(servers, shard)
   servers = await withoutPrimary(servers, identity)
   let position: Position | undefined
-  for (; ; found = await readStandbys(servers)) {
+  for (;;) {
     let problem = ignoreUnknownStandbys ? undefined : describeUnknown(servers, found)
     if (servers.replicas.length > 0 || found.standbys.some(({ lsn }) => lsn !== undefined)) {
       position ??= await readCommitted(servers)
@@ -207,6 +211,7 @@ async function pollStandbys(context: StandbyContext, shard: Shard): Promise<void
     if (problem === undefined) break
     if (clock.monotonicMs() >= untilMs) throw new UnavailableError(problem)
     await sleep(timers, pollMs, { signal })
+    found = await readStandbys(servers)
   }
   // A standby that was behind may have been promoted, and then has none of its own.
   if ((await readIdentity(servers, shard)) !== identity)

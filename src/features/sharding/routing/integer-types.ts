@@ -13,26 +13,31 @@ import { hasUnion, namesOf } from './physical.ts'
 import type { Plan } from './plan.ts'
 import { shardKeysOf } from './values.ts'
 
-type Integer = readonly [declared: RegExp, type: string, columnType: number, length?: number]
+/** The name and number of a type in the protocol. */
+interface Integer {
+  readonly declared: RegExp
+  readonly type: string
+  readonly columnType: number
+  readonly length?: number
+}
+
+const boolean: Integer = { declared: /^tinyint\(1\)/, type: 'TINY', columnType: 1, length: 1 }
+/** TINY and LONGLONG, which a union or a merge reports in place of the declared type. */
+const changedColumnTypes = [1, 8]
 
 const integers: readonly Integer[] = [
-  [/^tinyint\(1\)/, 'TINY', 1, 1],
-  [/^tinyint/, 'TINY', 1],
-  [/^smallint/, 'SHORT', 2],
-  [/^mediumint/, 'INT24', 9],
-  [/^int/, 'LONG', 3],
+  boolean,
+  { declared: /^tinyint/, type: 'TINY', columnType: 1 },
+  { declared: /^smallint/, type: 'SHORT', columnType: 2 },
+  { declared: /^mediumint/, type: 'INT24', columnType: 9 },
+  { declared: /^int/, type: 'LONG', columnType: 3 },
 ]
 
 function typeOfOutput(scopes: Scopes, query: Query, at: number): string | undefined {
   const computed = (type: string | undefined) => type?.replace(/\(\d+\)/, '')
   function typeOfColumn({ relation: { body, columns = [] }, name, type }: Binding) {
-    return body
-      ? typeOfOutput(
-          scopes,
-          body,
-          columns.findIndex((one) => one.name === name),
-        )
-      : type
+    const position = columns.findIndex((one) => one.name === name)
+    return body ? typeOfOutput(scopes, body, position) : type
   }
   function typeOf(node: Expression | undefined): string | undefined {
     if (node?.kind === 'subquery') return computed(typeOfOutput(scopes, node.query, 0))
@@ -42,7 +47,8 @@ function typeOfOutput(scopes: Scopes, query: Query, at: number): string | undefi
     return column && typeOfColumn(column)
   }
   if (query.kind === 'set operation') {
-    const [left, right] = [query.left, query.right].map((side) => typeOfOutput(scopes, side, at))
+    const left = typeOfOutput(scopes, query.left, at)
+    const right = typeOfOutput(scopes, query.right, at)
     return left === right ? computed(left) : undefined
   }
   const { binding, item } = scopes.results.get(query)?.[at] ?? {}
@@ -59,11 +65,11 @@ function findDeclared(plan: Plan): Map<string, Integer> {
   const scopes = scopesOf(plan)
   const outputs = (scopes.results.get(tree) ?? []).map(({ name }, at) => {
     const type = typeOfOutput(scopes, tree, at) ?? ''
-    return { name, integer: integers.find(([declared]) => declared.test(type)) }
+    return { name, integer: integers.find(({ declared }) => declared.test(type)) }
   })
   return new Map(
     outputs.flatMap(({ name, integer }) => {
-      const canChange = integer && (integer === integers[0] || results.size > 1)
+      const canChange = integer && (integer === boolean || results.size > 1)
       const isAmbiguous = outputs.some((other) => other.name === name && other.integer !== integer)
       return canChange && !isAmbiguous ? [[name, integer]] : []
     }),
@@ -89,27 +95,40 @@ export function withIntegerTypes(
   const given = request.options?.typeCast
   // As in mysql2, only a function overrides a function of the pool.
   const userCast = [given, defaults?.typeCast].find((cast) => typeof cast === 'function')
-  const typeCast: TypeCast = (field, next) => {
-    const [, type, , length = field.length] = declared.get(field.name) ?? []
+  const needsCast = given !== false && (userCast || hasSubqueries)
+  const options = needsCast
+    ? { ...request.options, typeCast: restoringCast(declared, userCast) }
+    : request.options
+  return execute({ ...call, request: { ...request, options } }).then((result) => [
+    access.client.rowsOf(result),
+    fieldsOf(result).map((field) => restoreField(field, declared.get(field.name))),
+  ])
+}
+
+/** Shows the user's `typeCast` the declared types, and gives the numbers that those would give. */
+function restoringCast(
+  declared: ReadonlyMap<string, Integer>,
+  userCast: TypeCast = (_field, next) => next(),
+): TypeCast {
+  return (field, next) => {
+    const integer = declared.get(field.name)
     // The catalog can be older than a change of the column's type.
-    if (type === undefined || !/^(TINY|LONGLONG)$/.test(field.type))
-      return userCast ? userCast(field, next) : next()
+    if (integer === undefined || !/^(TINY|LONGLONG)$/.test(field.type)) return userCast(field, next)
     function read(): unknown {
       const value = next()
       return value !== null && Number.isSafeInteger(Number(value)) ? Number(value) : value
     }
-    return userCast ? userCast({ ...field, type, length }, read) : read()
+    return userCast({ ...field, type: integer.type, length: integer.length ?? field.length }, read)
   }
-  const needsCast = given !== false && (userCast || hasSubqueries)
-  const options = needsCast ? { ...request.options, typeCast } : request.options
-  return execute({ ...call, request: { ...request, options } }).then((result) => [
-    access.client.rowsOf(result),
-    // mysql2 keeps the fields of a prepared statement, and parses its next result by them.
-    fieldsOf(result).map((field) => {
-      const [, , columnType, columnLength] = declared.get(field.name) ?? []
-      if (columnType === undefined || ![1, 8].includes(field.columnType ?? 0)) return field
-      const changes = { columnType, type: columnType, ...(columnLength && { columnLength }) }
-      return Object.assign(Object.create(Object.getPrototypeOf(field)), field, changes)
-    }),
-  ])
+}
+
+/** Returns a copy, because mysql2 keeps the fields of a prepared statement, and parses its next result by them. */
+function restoreField<Field extends { readonly columnType?: number }>(
+  field: Field,
+  integer: Integer | undefined,
+): Field {
+  if (integer === undefined || !changedColumnTypes.includes(field.columnType ?? 0)) return field
+  const { columnType, length } = integer
+  const changes = { columnType, type: columnType, ...(length && { columnLength: length }) }
+  return Object.assign(Object.create(Object.getPrototypeOf(field)), field, changes)
 }

@@ -2,9 +2,10 @@
  * The tables as routing sees them: the definition, the catalog, and the dialect's rules for names and literals.
  */
 
+import { kindOfType } from '../database/catalog.ts'
 import { dialects } from '../database/dialects.ts'
 import type { Router } from '../map/router.ts'
-import type { CanonicalKey, KeyKind } from '../map/shard-key.ts'
+import type { CanonicalKey } from '../map/shard-key.ts'
 import type { QueryCatalog, QueryColumn } from '../query/logical-catalog.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
 import type { TableReference } from '../sql/syntax/tree.ts'
@@ -73,12 +74,6 @@ export function tableKind(schema: Schema, reference: TableReference): TableKind 
   const similar = [...logicalTables.keys(), ...broadcast].find((own) => isSameLetters(own, name))
   if (similar !== undefined) throw caseRefusal(name, similar)
   return 'unsharded'
-}
-
-export function kindOfType(type: string): KeyKind | undefined {
-  if (/^(tiny|small|medium|big)?int(eger)?(\(\d+\))?( unsigned)?$/.test(type)) return 'integer'
-  if (/^(text|varchar|char|character|character varying)(\(\d+\))?$/.test(type)) return 'text'
-  return type === 'uuid' || type === 'date' ? type : undefined
 }
 
 /** @param isKey the start has checked that the collation of a key tells all valid keys apart. */

@@ -7,12 +7,19 @@
 
 import type { QueryColumn } from '../query/logical-catalog.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
-import type { Edit, Expression, Query, Select, TableReference } from '../sql/syntax/tree.ts'
+import type {
+  ColumnReference,
+  Edit,
+  Expression,
+  Query,
+  Select,
+  TableReference,
+} from '../sql/syntax/tree.ts'
 import { childrenOf, descendants, joinedItems, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { baseOf } from './analysis/model.ts'
 import { isAggregate, outputMeant, projectionOf } from './analysis/shape.ts'
 import type { Plan } from './plan.ts'
-import { isSameLetters, literalSql } from './schema.ts'
+import { isSameLetters, literalSql, type Schema } from './schema.ts'
 
 type Unions = ReadonlySet<TableReference>
 
@@ -29,13 +36,11 @@ export function unionColumns({ schema, columns: named }: Plan, table: string): Q
     ...schema.tableKey(table),
     ...(catalog.primaryKeys.get(table) ?? []).map(fold),
   ]
-  const columns = (catalog.tables.get(table) ?? []).filter(({ name }) =>
-    named
-      ? named.has(fold(name)) || keys.includes(fold(name))
-      : !catalog.invisible.has(`${table}.${name}`),
-  )
-  const changing = named ? undefined : catalog.renamed.get(table)
-  if (changing === undefined) return columns
+  const columns = catalog.tables.get(table) ?? []
+  if (named) return columns.filter(({ name }) => named.has(fold(name)) || keys.includes(fold(name)))
+  const changing = catalog.renamed.get(table)
+  if (changing === undefined)
+    return columns.filter(({ name }) => !catalog.invisible.has(`${table}.${name}`))
   throw unsupportedSql(
     `The physical tables of ${table} differ in the columns ${changing.join(', ')}`,
     'Finish the migration, or list the columns in place of *',
@@ -71,8 +76,11 @@ export function moveLocks(
   for (const query of locking) {
     const { start, end } = query.locking ?? query
     const items = itemsOf(query)
-    if (isDropped) edits.push({ start, end, text: '' })
-    if (isDropped || !items.some((item) => item.kind === 'table' && unions.has(item))) continue
+    if (isDropped) {
+      edits.push({ start, end, text: '' })
+      continue
+    }
+    if (!items.some((item) => item.kind === 'table' && unions.has(item))) continue
     const clause = statement.text.slice(start, end)
     const [, lock, list] = lockForm.exec(clause) ?? []
     // The branches can lock more rows than the query returns, which would change what SKIP LOCKED and NOWAIT give.
@@ -81,10 +89,13 @@ export function moveLocks(
         `${clause} cannot span several physical tables`,
         'Select the table key first, and then lock the row by it',
       )
+    /** The tables of `FOR UPDATE OF`. Without them, the clause applies to all. */
+    const listed = list?.split(/["`\s,]+/)
     const others: string[] = []
     for (const item of items) {
       const name = item.kind === 'table' ? aliasOf(item) : item.alias?.name
-      if (!name || list?.split(/["`\s,]+/).every((own) => !isSameLetters(own, name))) continue
+      if (!name) continue
+      if (listed && !listed.some((own) => isSameLetters(own, name))) continue
       if (item.kind === 'table' && unions.has(item)) locks.set(item, lock)
       else others.push(schema.quote(name))
     }
@@ -104,16 +115,15 @@ function dependentColumns(plan: Plan, select: Select, reference: TableReference)
     ({ expression }) => nameOf(expression) ?? nameOf(outputMeant(schema, select, expression)),
   )
   const key = schema.catalog.primaryKeys.get(table) ?? []
-  if (!key[0] || select.extras[0] || !key.every((name) => grouped.includes(schema.fold(name))))
-    return []
-  const outside = (node: SyntaxNode): SyntaxNode[] =>
-    isAggregate(schema, node)
-      ? []
-      : node.kind === 'subquery'
-        ? descendants(node)
-        : [node, ...childrenOf(node).flatMap(outside)]
+  const groupsByKey = key.length > 0 && key.every((name) => grouped.includes(schema.fold(name)))
+  if (!groupsByKey || select.extras.length > 0) return []
+  function outsideAggregates(node: SyntaxNode): SyntaxNode[] {
+    if (isAggregate(schema, node)) return []
+    if (node.kind === 'subquery') return descendants(node)
+    return [node, ...childrenOf(node).flatMap(outsideAggregates)]
+  }
   const used = projectionOf(select)
-    .flatMap(outside)
+    .flatMap(outsideAggregates)
     .map((node) => node.kind === 'column' && nameOf(node))
   const hasStar = select.outputs.some(
     ({ expression: node }) =>
@@ -150,9 +160,10 @@ export function groupingEdits(plan: Plan, unions: Unions): Edit[] {
 /** The type of a column that comes from a union. */
 function typeInUnion({ schema, terms }: Plan, unions: Unions, node: Expression): string {
   const term = terms.get(node)
-  const { source, name } = term ? baseOf(term) : {}
-  const columns =
-    source && unions.has(source.reference) ? schema.catalog.tables.get(source.table) : []
+  if (term === undefined) return ''
+  const { source, name } = baseOf(term)
+  if (!source || !unions.has(source.reference)) return ''
+  const columns = schema.catalog.tables.get(source.table)
   return columns?.find((column) => schema.fold(column.name) === name)?.type ?? ''
 }
 
@@ -168,43 +179,50 @@ function numericOperands(node: SyntaxNode, values: readonly unknown[]): readonly
   return node.kind === 'operation' && node.operands.some(isNumber) ? node.operands : []
 }
 
+/** Whether the node reads its operands as text, where leading zeros matter. */
+function readsText(node: SyntaxNode, values: readonly unknown[]): boolean {
+  if (node.kind === 'operation')
+    return /other|comparison/.test(node.operator) && numericOperands(node, values).length === 0
+  if (node.kind === 'call') return !/^(count|sum|avg|min|max)$/.test(node.name)
+  return node.kind === 'cast'
+}
+
+const enumRefusal = (): Error =>
+  unsupportedSql(
+    'An ENUM or SET column loses its order and number over several physical tables',
+    'Cast it to CHAR, or name the table key',
+  )
+
+/** The position of the column's value among the labels of its type. */
+function enumPositionSql(schema: Schema, { path }: ColumnReference, type: string): string {
+  const [, labels] = /^enum\('((?:[^'\\]|',')*)'\)$/.exec(type) ?? []
+  if (labels === undefined) throw enumRefusal()
+  const name = path.slice(-2).map((part) => schema.quote(part.name))
+  const list = labels.split("','").map((label) => literalSql(schema, label))
+  return `FIELD(LOWER(${name.join('.')}), ${list})`
+}
+
 /** MySQL sorts an enum by the positions of its labels, but a union turns it into text. */
 export function orderEdits(plan: Plan, unions: Unions, values: readonly unknown[]): Edit[] {
   const { schema, statement } = plan
+  if (schema.isPostgres) return []
+  const typeOf = (node: Expression): string => typeInUnion(plan, unions, node)
+  const isPadded = (node: SyntaxNode) => node.kind === 'column' && typeOf(node).endsWith('zerofill')
+  const isEnum = (node: Expression) => /^(enum|set)\(/.test(typeOf(node))
   const edits: Edit[] = []
-  const refusal = () =>
-    unsupportedSql(
-      'An ENUM or SET column loses its order and number over several physical tables',
-      'Cast it to CHAR, or name the table key',
-    )
-  const isPadded = (node: SyntaxNode) =>
-    node.kind === 'column' && typeInUnion(plan, unions, node).endsWith('zerofill')
-  const isEnum = (node: Expression) => /^(enum|set)\(/.test(typeInUnion(plan, unions, node))
-  for (const node of schema.isPostgres ? [] : descendants(statement.tree)) {
-    if (node.kind === 'call' && node.window?.some(isEnum)) throw refusal()
-    const readsText =
-      node.kind === 'operation'
-        ? /other|comparison/.test(node.operator) && !numericOperands(node, values)[0]
-        : node.kind === 'cast' ||
-          (node.kind === 'call' && !/^(count|sum|avg|min|max)$/.test(node.name))
-    if (readsText && childrenOf(node).some(isPadded))
+  for (const node of descendants(statement.tree)) {
+    if (node.kind === 'call' && node.window?.some(isEnum)) throw enumRefusal()
+    if (readsText(node, values) && childrenOf(node).some(isPadded))
       throw unsupportedSql(
         'A ZEROFILL column loses its zeros over several physical tables',
         'Compare it with a number, or name the table key',
       )
-    if (numericOperands(node, values).some(isEnum)) throw refusal()
-    for (const { start, end, expression } of 'order' in node ? node.order : []) {
+    if (numericOperands(node, values).some(isEnum)) throw enumRefusal()
+    if (!('order' in node)) continue
+    for (const { start, end, expression } of node.order) {
       const column = node.kind === 'select' ? outputMeant(schema, node, expression) : expression
-      if (column.kind !== 'column' || !isEnum(column)) continue
-      const [, labels] =
-        /^enum\('((?:[^'\\]|',')*)'\)$/.exec(typeInUnion(plan, unions, column)) ?? []
-      if (labels === undefined) throw refusal()
-      const name = column.path
-        .slice(-2)
-        .map((part) => schema.quote(part.name))
-        .join('.')
-      const list = labels.split("','").map((label) => literalSql(schema, label))
-      edits.push({ start, end, text: `FIELD(LOWER(${name}), ${list})` })
+      if (column.kind === 'column' && isEnum(column))
+        edits.push({ start, end, text: enumPositionSql(schema, column, typeOf(column)) })
     }
   }
   return edits

@@ -36,10 +36,10 @@ const exactCasts: Record<ReturnType<typeof typeOfKind>, RegExp> = {
 
 export function constantOf(node: Expression, values: Values, kind: KeyKind): unknown {
   if (node.kind === 'parameter') return node.index < values.length ? values[node.index] : unknown
-  if (node.kind === 'cast')
-    return exactCasts[typeOfKind(kind)].test(node.type)
-      ? constantOf(node.operand, values, kind)
-      : unknown
+  if (node.kind === 'cast') {
+    const isExact = exactCasts[typeOfKind(kind)].test(node.type)
+    return isExact ? constantOf(node.operand, values, kind) : unknown
+  }
   if (node.kind === 'operation' && node.operator === 'array')
     return node.operands.map((operand) => constantOf(operand, values, kind))
   if (node.kind !== 'literal') return unknown
@@ -65,9 +65,9 @@ export function storedPart(value: unknown, kind: KeyKind): KeyPart | undefined {
 
 function elementsOf(array: unknown): Values {
   if (Array.isArray(array)) return array
-  return typeof array === 'string' && /^\{[\da-f,-]+\}$/.test(array)
-    ? array.slice(1, -1).split(',')
-    : [unknown]
+  // The text of an array of Postgres, if no element needs quotes.
+  const isPlainText = typeof array === 'string' && /^\{[\da-f,-]+\}$/.test(array)
+  return isPlainText ? array.slice(1, -1).split(',') : [unknown]
 }
 
 /** A superset of the values, or `undefined` if any is possible. */
@@ -81,6 +81,7 @@ export function partsOf(
   if ('bounds' in bound) {
     const each = bound.bounds.map((inner) => partsOf(schema, inner, values, kind))
     const known = each.filter((parts) => parts !== undefined)
+    // Each operand of an AND gives a superset, so the smallest serves. An OR needs them all.
     if (bound.kind === 'and') return known.sort((one, other) => one.length - other.length)[0]
     return known.length < each.length ? undefined : [...new Set(known.flat())]
   }

@@ -6,10 +6,11 @@
  *
  * The table comes with an optional migration, so a database may lack it: ask `findRowLog` first.
  */
+
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
-import { joinByKey } from '../../../core/runtime/text/mysql-key-join.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Row, Statement } from '../database/dialects.ts'
+import { deleteById } from '../database/ownership.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 
 const table = 'holdfast_shard_row'
@@ -111,8 +112,5 @@ export function* readEvents(
   return (yield sql(text, scope, shardKey)).rows.map(toEvent)
 }
 
-/** Deletes events that were read, without waiting for those of open transactions. @param ids at least one. */
-export function deleteEvents({ sql, dialect }: Shard, ids: readonly string[]): Statement {
-  if (dialect.name !== 'mysql') return sql(`DELETE FROM ${table} WHERE id IN (${ids})`)
-  return sql(`DELETE ${table} FROM ${joinByKey(table, ['id'], ids.length, 'SIGNED')}`, ...ids)
-}
+export const deleteEvents = (shard: Shard, ids: readonly unknown[]): Statement =>
+  deleteById(shard, table, ids)

@@ -4,11 +4,14 @@
  * The mover checks the triggers and marks the id of the move. A fence that sees the mark switches them on for its transaction.
  * Any other fence logs the shard key in `holdfast_shard_change` instead, and the mover compares all rows of that key.
  */
+
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Tables } from '../database/catalog.ts'
 import type { Dialect } from '../database/dialects.ts'
+import { quoteNames, textLiteral } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
+import { query } from '../database/shard.ts'
 import { events, keySql, type RuleContext, type TriggerEvent } from '../guard/rules.ts'
 import {
   digestOf,
@@ -17,9 +20,8 @@ import {
   postgresTriggerName,
   readVariable,
 } from '../guard/settings.ts'
+import { lockInstallationSql, readPostgresTargets } from '../guard/trigger-ddl.ts'
 import type { ShardSet } from '../map/shard-map.ts'
-import { textLiteral } from '../resharding/rows/row-sql.ts'
-import { query, quoteNames } from '../resharding/schema/engine.ts'
 import { appendEventOnPostgres, appendEventSql, findRowLog } from './log.ts'
 import { type IdColumns, idSql, readIdColumns } from './row-ids.ts'
 
@@ -62,8 +64,8 @@ export function* readRowLogging(shard: Shard, { set, map }: RuleContext): Steps<
 
 const postgresTrigger = (set: ShardSet): string => `${postgresTriggerName(set)}_rows`
 
-/** The mover's settings, so that an id has one text whatever the writer's session has set. */
-const postgresSettings = `SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET extra_float_digits = 3
+/** The mover's settings, so that a logged value has one text whatever the writer's session has set. */
+export const loggingSettings = `SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET extra_float_digits = 3
   SET datestyle = 'ISO, YMD' SET intervalstyle = postgres SET bytea_output = hex`
 
 /**
@@ -74,23 +76,20 @@ export function* planRowLoggingOnPostgres(
   shard: Shard,
   context: RuleContext,
 ): Steps<[string, Steps<unknown>][]> {
-  const { database, dialect } = shard
+  const { dialect } = shard
   const { set } = context
   const logging = yield* readRowLogging(shard, context)
   const trigger = postgresTrigger(set)
-  const rows = yield* query(`SELECT name, relnamespace::regnamespace::text AS home, prosrc AS body
-    FROM unnest(ARRAY[${quoteNames(set.tables.keys())}]) name JOIN pg_class c ON c.oid = to_regclass(quote_ident(name))
-    LEFT JOIN pg_trigger ON tgrelid = c.oid AND tgname = '${trigger}' LEFT JOIN pg_proc p ON p.oid = tgfoid`)
-  return rows.flatMap((row) => {
-    const table = String(row.name)
+  const targets = yield* readPostgresTargets(shard, set.tables.keys(), trigger)
+  return targets.flatMap((target) => {
+    const { table, relation } = target
     const branches = events.map((event) => `WHEN '${event}' THEN ${logging(table, event)}`)
     const body = `BEGIN CASE TG_OP ${branches.join('\n')} END CASE; RETURN NULL; END`
-    if (logging(table, 'INSERT') === '' || row.body === body) return []
-    const relation = `${row.home}.${dialect.quote(table)}`
+    if (logging(table, 'INSERT') === '' || target.body === body) return []
     const name = `holdfast_guard_${guardTag(set)}_${digestOf(relation)}_rows`
-    const routine = `${database.schema ? dialect.quote(database.schema) : row.home}.${name}()`
-    const install = `SELECT pg_advisory_xact_lock(hashtextextended('${name}', 0)); SET LOCAL lock_timeout = '500ms';
-      CREATE OR REPLACE FUNCTION ${routine} RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER ${postgresSettings}
+    const routine = `${target.schema}.${name}()`
+    const install = `${lockInstallationSql(name)};
+      CREATE OR REPLACE FUNCTION ${routine} RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER ${loggingSettings}
         AS ${textLiteral(dialect, body)};
       DROP TRIGGER IF EXISTS "${trigger}" ON ${relation};
       CREATE TRIGGER "${trigger}" AFTER ${events.join(' OR ')} ON ${relation}

@@ -2,13 +2,14 @@
  * The id of a sharded row: the columns of its primary key that are not part of the shard key, as SQL literals. In a table without
  * a primary key the id is empty, and stands for all rows of the shard key.
  */
+
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Tables } from '../database/catalog.ts'
 import type { Dialect } from '../database/dialects.ts'
+import { type Field, quoteNames, tupleSql } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
-import { type Field, tupleSql } from '../resharding/rows/row-sql.ts'
-import { query, quoteNames } from '../resharding/schema/engine.ts'
+import { query } from '../database/shard.ts'
 
 /** By table. A table that does not exist is missing. */
 export type IdColumns = ReadonlyMap<string, readonly Field[]>

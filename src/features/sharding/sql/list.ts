@@ -1,4 +1,4 @@
-/** Lists that compute each element when it is read, so that a statement with a million rows needs no object for each. */
+/** Helpers for lists. A lazy one computes each element when it is read, so that a statement with a million rows needs no object for each. */
 
 /** An array is one too. */
 export interface List<Element> extends Iterable<Element> {
@@ -32,7 +32,8 @@ export const lazyList = <Element>(
 
 /** The index of the first element that starts at this offset or later. */
 export function firstFrom(sorted: readonly { readonly start: number }[], offset: number): number {
-  let [low, high] = [0, sorted.length]
+  let low = 0
+  let high = sorted.length
   while (low < high) {
     const middle = (low + high) >>> 1
     if ((sorted[middle]?.start as number) < offset) low = middle + 1
@@ -69,3 +70,29 @@ export function* pagesOf<Element>(list: Iterable<Element>, size: number): Genera
   }
   if (page.length > 0) yield page
 }
+
+/** The second is the longer one. */
+export function halves<Element>(list: readonly Element[]): [Element[], Element[]] {
+  const middle = list.length >> 1
+  return [list.slice(0, middle), list.slice(middle)]
+}
+
+/** `Map.groupBy`, which Node 20 lacks. */
+export function indexBy<Element, Key>(
+  list: Iterable<Element>,
+  keyOf: (element: Element) => Key,
+): Map<Key, Element[]> {
+  const groups = new Map<Key, Element[]>()
+  for (const element of list) {
+    const key = keyOf(element)
+    const group = groups.get(key)
+    if (group) group.push(element)
+    else groups.set(key, [element])
+  }
+  return groups
+}
+
+export const groupBy = <Element>(
+  list: Iterable<Element>,
+  keyOf: (element: Element) => string,
+): Element[][] => [...indexBy(list, keyOf).values()]

@@ -2,13 +2,15 @@
  * Compares the copies of a broadcast table with the source's. A broadcast reaches the databases one after another, so only copies
  * that were read at the same version must be equal.
  */
+
 import { StoreBusyError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import { readState } from '../broadcast/state.ts'
+import { type Field, tupleSql } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
-import { type Field, type Selection, tupleSql } from '../resharding/rows/row-sql.ts'
+import { query } from '../database/shard.ts'
+import type { Selection } from '../resharding/rows/row-sql.ts'
 import { checksum, isSameChecksum } from '../resharding/rows/row-steps.ts'
-import { query } from '../resharding/schema/engine.ts'
 import { type DataFinding, Tally } from './finding.ts'
 import {
   cursorOf,

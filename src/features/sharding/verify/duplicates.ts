@@ -2,10 +2,11 @@
  * Finds values of a primary key or unique index that two physical tables share. Each page of a table is looked up in the tables
  * after it, so the database's own expressions, collations and operators decide what is equal.
  */
+
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Row } from '../database/dialects.ts'
-import { escapeForCondition, joinBalanced, tupleSql } from '../resharding/rows/row-sql.ts'
-import { queryEach } from '../resharding/schema/engine.ts'
+import { escapeForCondition, joinBalanced, tupleSql } from '../database/literals.ts'
+import { queryEach } from '../database/shard.ts'
 import { matchSql } from '../routing/writes/unique/clashes.ts'
 import { batchesOf, evaluatedValue, literalOutputSql } from '../routing/writes/unique/entries.ts'
 import type { Value } from '../routing/writes/unique/values.ts'

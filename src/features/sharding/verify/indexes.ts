@@ -1,13 +1,15 @@
 /**
  * The primary keys and unique indexes of one database. The pool's catalog has them, except on SQLite.
  */
+
 import { sqlCode } from '../../../core/runtime/text/sql-lexer.ts'
 import type { Shard, Steps } from '../database/shard.ts'
+import { query } from '../database/shard.ts'
 import type { ShardSet } from '../map/shard-map.ts'
 import { factsText, selectFacts } from '../query/catalog-facts.ts'
 import { logicalCatalog } from '../query/logical-catalog.ts'
 import type { IndexElement, UniqueIndex } from '../query/unique-indexes.ts'
-import { groupBy, query } from '../resharding/schema/engine.ts'
+import { groupBy } from '../sql/list.ts'
 
 export type IndexShape = Pick<
   UniqueIndex,

@@ -1,12 +1,13 @@
 /**
  * Finds rows in the wrong database or table shard. No bucket moves meanwhile, so one look at such a row is proof.
  */
+
 import { outcomeOf } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
+import { query } from '../database/shard.ts'
 import type { Router } from '../map/router.ts'
 import { canonicalKey, keySeparator } from '../map/shard-key.ts'
 import { tableIndex } from '../map/table-shards.ts'
-import { query } from '../resharding/schema/engine.ts'
 import { type DataFinding, Tally } from './finding.ts'
 import {
   cursorOf,

@@ -1,14 +1,16 @@
 /**
  * Reads the tables of a database a page at a time, with all rows visible. Each page is a transaction of its own.
  */
+
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { type Catalog, readCatalog } from '../database/catalog.ts'
 import type { Dialect } from '../database/dialects.ts'
+import type { Field } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 import type { ShardSet } from '../map/shard-map.ts'
-import type { Field, Selection } from '../resharding/rows/row-sql.ts'
-import { nextChunk, startWalk } from '../resharding/rows/row-steps.ts'
+import { Walk } from '../resharding/rows/chunks.ts'
+import type { Selection } from '../resharding/rows/row-sql.ts'
 import { engines } from '../resharding/schema/schema.ts'
 import { type IndexShape, readIndexes } from './indexes.ts'
 
@@ -89,10 +91,10 @@ export async function* pagesOf(
   if (cursor.length === 0) return yield whole
   const { dialect } = shard
   const isSet = cursor.map(({ name }) => `${dialect.quote(name)} IS NOT NULL`).join(' AND ')
-  const walk = startWalk({ ...whole, where: `${whole.where} AND ${isSet}` }, cursor)
+  const walk = new Walk(dialect, { ...whole, where: `${whole.where} AND ${isSet}` }, cursor)
   while (!walk.isDone) {
     walk.rows = Math.min(walk.rows, rowsMax)
-    yield await read(scan, shard, nextChunk(dialect, walk))
+    yield await read(scan, shard, walk.next())
     // SQLite answers without giving the event loop a turn.
     await pause(scan, 1)
   }

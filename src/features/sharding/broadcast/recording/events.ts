@@ -4,8 +4,9 @@
  * A stored image has a line of JSON with the column names and the session's settings, and then the values. It therefore stays
  * readable when the columns change.
  */
+
 import type { Dialect } from '../../database/dialects.ts'
-import { textLiteral } from '../../resharding/rows/row-sql.ts'
+import { textLiteral } from '../../database/literals.ts'
 import type { RowEvent } from '../../row-log/log.ts'
 
 /** Entries of the log that are not rows. */

@@ -4,19 +4,20 @@
  * They name columns, so `ALTER TABLE` makes them stale. They then skip the row and let the write pass, and the broadcast notices
  * by `mysqlFingerprint`. The server has no trigger depth, so a pair of our triggers encloses those of the user, and counts it.
  */
+
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Column } from '../../database/catalog.ts'
 import type { Dialect } from '../../database/dialects.ts'
+import { quoteNames, textLiteral, tupleSql } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query } from '../../database/shard.ts'
 import { digestOf, guardTag, isLogMode, mysqlDepth } from '../../guard/settings.ts'
+import { mysqlErrors, runIgnoring, withShortLockWait } from '../../guard/trigger-ddl.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
-import { textLiteral, tupleSql } from '../../resharding/rows/row-sql.ts'
-import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import { appendEventSql, findRowLog } from '../../row-log/log.ts'
 import { findShape, type Shape } from '../rows.ts'
 import { markers } from './events.ts'
 
-const errors = { noColumn: 1054, triggerExists: 1359 }
 const verbs = ['INSERT', 'UPDATE', 'DELETE'] as const
 
 const imageColumns = ({ fields, generatedKeys }: Shape): Column[] => [...fields, ...generatedKeys]
@@ -52,7 +53,7 @@ function imageSql(dialect: Dialect, shape: Shape, row: string): string {
 }
 
 const unlessStale = (body: string): string =>
-  `BEGIN DECLARE EXIT HANDLER FOR ${errors.noColumn} BEGIN END; ${body} END;`
+  `BEGIN DECLARE EXIT HANDLER FOR ${mysqlErrors.noColumn} BEGIN END; ${body} END;`
 
 interface Trigger {
   readonly name: string
@@ -184,17 +185,13 @@ export function* inspectOnMysql(
     return { isCurrent: true, hasUserTriggers }
 
   function* install(): Steps<void> {
-    // New ones come first: a broadcast in between then logs a row twice, which a copy notices, and does not lose it.
-    const suffix = digestOf(String(own))
-    for (const [at, definition] of isInstalled ? [] : definitions.entries()) {
-      try {
-        yield* query(`CREATE TRIGGER ${prefix}${digest}_${suffix}_${at} ${definition}`)
-      } catch (error) {
-        if (Object(error).errno !== errors.triggerExists) throw error
-      }
+    if (!isInstalled) {
+      // New ones come first: a broadcast in between then logs a row twice, which a copy notices, and does not lose it.
+      const name = `${prefix}${digest}_${digestOf(String(own))}`
+      const creates = definitions.map((text, at) => `CREATE TRIGGER ${name}_${at} ${text}`)
+      yield* runIgnoring([mysqlErrors.triggerExists], creates)
+      for (const old of own) yield* query(`DROP TRIGGER IF EXISTS ${dialect.quote(old)}`)
     }
-    for (const name of isInstalled ? [] : own)
-      yield* query(`DROP TRIGGER IF EXISTS ${dialect.quote(name)}`)
     const text = JSON.stringify({ tables: actual, hasUserTriggers })
     yield sql(
       "INSERT INTO holdfast_shard (scope, name, placement, scanned) VALUES (?, '', '', ?) ON DUPLICATE KEY UPDATE scanned = ?",
@@ -213,16 +210,11 @@ export function* planOnMysql(
   tables: readonly string[],
 ): Steps<Map<string, Steps<unknown>> | undefined> {
   if ((yield* findRowLog(shard)) === undefined) return undefined
-  function* briefly(steps: Steps<unknown>): Steps<void> {
-    yield* query('SET @holdfast_wait = @@lock_wait_timeout, lock_wait_timeout = 1')
-    yield* steps
-    yield* query('SET lock_wait_timeout = @holdfast_wait')
-  }
   const plan = new Map<string, Steps<unknown>>()
   for (const table of tables.filter((name) => !set.tables.has(name))) {
     const { install, isCurrent } = (yield* inspectOnMysql(set, shard, table)) ?? {}
     if (install && !(isCurrent && shard.database.migrate === false))
-      plan.set(table, briefly(install))
+      plan.set(table, withShortLockWait(install))
   }
   return plan
 }

@@ -3,13 +3,16 @@
  *
  * `WHEN` is evaluated as the row is written, so there `pg_trigger_depth()` tells the user's statement from cascades and triggers.
  */
+
+import { quoteNames, textLiteral } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query } from '../../database/shard.ts'
 import { reportOf } from '../../guard/errors.ts'
 import { guardTag, isLogMode, readVariable } from '../../guard/settings.ts'
+import { lockInstallationSql } from '../../guard/trigger-ddl.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
-import { textLiteral } from '../../resharding/rows/row-sql.ts'
-import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import { appendEventOnPostgres, findRowLog } from '../../row-log/log.ts'
+import { loggingSettings } from '../../row-log/moving-rows.ts'
 import { markers } from './events.ts'
 
 interface Trigger {
@@ -57,9 +60,8 @@ function triggersOf(set: ShardSet, { dialect }: Shard, table: string): Trigger[]
 /** These also fire under `session_replication_role = replica`. */
 const loggingRoles = ['statement', 'row', 'nested']
 
-/** One text form for each value. It runs as its owner, because a role of the application may lack privileges on the log. */
-const loggingOptions = `SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET extra_float_digits = 3
-  SET datestyle = 'ISO, YMD' SET intervalstyle = postgres SET bytea_output = hex`
+/** It runs as its owner, because a role of the application may lack privileges on the log. */
+const loggingOptions = `SECURITY DEFINER ${loggingSettings}`
 
 function loggingBody({ dialect }: Shard, log: string): string {
   const event = {
@@ -134,8 +136,7 @@ export function* planOnPostgres(
       ...(isLogging(one) ? [`ALTER TABLE ${relation} ENABLE ALWAYS TRIGGER "${one.name}"`] : []),
     ])
     const statements = [
-      `SELECT pg_advisory_xact_lock(hashtextextended('holdfast_guard_log_${guardTag(set)}', 0))`,
-      "SET LOCAL lock_timeout = '500ms'",
+      lockInstallationSql(`holdfast_guard_log_${guardTag(set)}`),
       ...(hasRoutines ? [] : routines),
       ...attachments,
     ]

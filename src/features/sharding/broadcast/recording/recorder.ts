@@ -2,11 +2,13 @@
  * What a process knows of one database's broadcast tables, and whether that database can record their changes. Each broadcast
  * compares a fingerprint of the catalog, within statements that it sends anyway, so it need not read all this again.
  */
+
 import { textOf } from '../../../../core/sql/join/runner.ts'
+import { quoteNames } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query } from '../../database/shard.ts'
 import { digestOf } from '../../guard/settings.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
-import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import { findRowLog } from '../../row-log/log.ts'
 import { type Reference, readReferences } from '../references.ts'
 import { findShape, formatShape, type Shape } from '../rows.ts'

@@ -2,11 +2,13 @@
  * The triggers that record broadcasts on SQLite. They are temporary, and last for one transaction: they name columns, and
  * SQLite would refuse to drop those.
  */
+
 import type { Dialect } from '../../database/dialects.ts'
+import { textLiteral, tupleSql } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
-import { textLiteral, tupleSql } from '../../resharding/rows/row-sql.ts'
-import { groupBy, query } from '../../resharding/schema/engine.ts'
+import { query } from '../../database/shard.ts'
 import { appendEventSql } from '../../row-log/log.ts'
+import { groupBy } from '../../sql/list.ts'
 import type { Shape } from '../rows.ts'
 import { markers } from './events.ts'
 

@@ -1,9 +1,12 @@
 /** Gives one copy the events of a version, in a transaction that can stay open until the source has committed. */
+
 import { UnavailableError } from '../../../../core/errors/errors.ts'
+import { textLiteral } from '../../database/literals.ts'
 import {
   andThen,
   idleSeconds,
   mysqlIdleTimeout,
+  query,
   runSteps,
   type Shard,
   type Steps,
@@ -19,8 +22,6 @@ import {
 import { setVariables } from '../../guard/transaction.ts'
 import type { Router } from '../../map/router.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
-import { textLiteral } from '../../resharding/rows/row-sql.ts'
-import { query } from '../../resharding/schema/engine.ts'
 import { requireKeptKeys, requireOwnKeys } from '../placement.ts'
 import { type Action, changesOf } from '../recording/events.ts'
 import { cachedRecorder, fingerprintSql, type Recorder } from '../recording/recorder.ts'

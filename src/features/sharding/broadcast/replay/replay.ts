@@ -4,11 +4,12 @@
  * It records its own rows too. They show whether it had the same old rows, and whether its triggers wrote the same to
  * broadcast tables. If a trigger there used the time or a random value, the rows are corrected.
  */
+
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
+import { quoteNames, textLiteral } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query } from '../../database/shard.ts'
 import { guardSetting, type LogMode } from '../../guard/settings.ts'
-import { textLiteral } from '../../resharding/rows/row-sql.ts'
-import { query, quoteNames } from '../../resharding/schema/engine.ts'
 import {
   broadcastKey,
   deleteEvents,

@@ -1,6 +1,7 @@
 /** The statements with which a copy repeats rows that the source has written. */
+
 import type { Dialect } from '../../database/dialects.ts'
-import { escapeForCondition } from '../../resharding/rows/row-sql.ts'
+import { escapeForCondition } from '../../database/literals.ts'
 import type { Change, Image } from '../recording/events.ts'
 import { mysqlValuesSql } from '../recording/mysql.ts'
 import type { Shape } from '../rows.ts'

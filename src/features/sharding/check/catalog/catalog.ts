@@ -1,9 +1,12 @@
 /**
  * Everything that the check knows of one database, as a plain value.
  */
+
 import type { SqlDialect } from '../../../../core/ports/transaction.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
+import { quoteNames } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query, queryEach } from '../../database/shard.ts'
 import type { Definition } from '../../definition.ts'
 import {
   lacksKeys,
@@ -13,7 +16,6 @@ import {
 } from '../../guard/uniqueness.ts'
 import { factsText, selectFacts } from '../../query/catalog-facts.ts'
 import { logicalCatalog } from '../../query/logical-catalog.ts'
-import { query, queryEach, quoteNames } from '../../resharding/schema/engine.ts'
 import { isCheckedByPool } from '../../routing/writes/unique/indexes.ts'
 import { sequenceUses } from '../code/draws.ts'
 import { schemaGraph } from '../code/walk.ts'

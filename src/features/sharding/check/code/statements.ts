@@ -175,7 +175,8 @@ function readBlock(items: readonly Item[], outer: Scope, found: CodeStatement, i
   }
 
   function readUsing(columns: readonly Item[]): void {
-    const [joined, earlier] = [scope.sources.slice(-1), scope.sources.slice(0, -1)]
+    const joined = scope.sources.slice(-1)
+    const earlier = scope.sources.slice(0, -1)
     for (const items of splitAt(columns, ',')) {
       const side = (sources: Source[]): Operand => ({ items, scope: { sources } })
       found.equalities.push({ sides: [side(joined), side(earlier)], isOptional: false })

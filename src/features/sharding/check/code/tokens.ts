@@ -31,8 +31,10 @@ function* flatTokens(sql: string, dialect: SqlDialect): Generator<Token> {
       const quote = lower.slice(-1)
       yield { kind, word: '', path: [lower.slice(1, -1).replaceAll(quote + quote, quote)] }
     } else if (kind === 'code') {
-      for (const [word, number, name] of lower.matchAll(pieces))
-        yield { kind: number ? 'number' : name ? 'name' : 'symbol', word, path: [word] }
+      for (const [word, number, name] of lower.matchAll(pieces)) {
+        if (number) yield { kind: 'number', word, path: [word] }
+        else yield { kind: name ? 'name' : 'symbol', word, path: [word] }
+      }
     }
   }
 }

@@ -2,7 +2,9 @@
  * Follows stored code through the functions that it calls, the views that it reads, and the triggers of the other tables that it
  * writes, and lists everything that it reaches.
  */
+
 import type { Definition } from '../../definition.ts'
+import { indexBy } from '../../sql/list.ts'
 import type { Code, Path, Relation, SchemaObjects, TableColumn } from '../catalog/objects.ts'
 import { fold, type PlacedTable, placedTables } from '../finding.ts'
 import { type Body, readBody } from './body.ts'
@@ -54,14 +56,8 @@ const systemSchemas = /^(pg_\w+|information_schema|performance_schema|mysql|sys)
 const isSystem = (path: Path): boolean =>
   builtIn.test(fold(path.at(-1) ?? '')) || systemSchemas.test(path.at(-2) ?? '')
 
-function indexBy<Item>(items: readonly Item[], keyOf: (item: Item) => string): Map<string, Item[]> {
-  const index = new Map<string, Item[]>()
-  for (const item of items) {
-    const key = fold(keyOf(item))
-    if (!index.get(key)?.push(item)) index.set(key, [item])
-  }
-  return index
-}
+const indexByName = <Item>(items: readonly Item[], nameOf: (item: Item) => string) =>
+  indexBy(items, (item) => fold(nameOf(item)))
 
 /** Without a schema, a name is looked up in `searchPath` and then among the visible objects. */
 function lookUp<Named extends { schema: string; isVisible?: boolean }>(
@@ -79,10 +75,10 @@ function lookUp<Named extends { schema: string; isVisible?: boolean }>(
 
 export function schemaGraph(objects: SchemaObjects, definition: Definition): SchemaGraph {
   const placed = placedTables(definition)
-  const relations = indexBy(objects.relations, ({ name }) => name)
+  const relations = indexByName(objects.relations, ({ name }) => name)
   const isFunction = ({ kind }: Code): boolean => kind === 'function'
-  const functions = indexBy(objects.code.filter(isFunction), ({ name }) => name)
-  const owned = indexBy(objects.code, ({ schema, table }) => `${schema}.${table}`)
+  const functions = indexByName(objects.code.filter(isFunction), ({ name }) => name)
+  const owned = indexByName(objects.code, ({ schema, table }) => `${schema}.${table}`)
   const codeOf = ({ schema, name }: Relation): Code[] => owned.get(fold(`${schema}.${name}`)) ?? []
   const bodies = new Map<Code, Body>()
 
@@ -153,8 +149,8 @@ export function schemaGraph(objects: SchemaObjects, definition: Definition): Sch
     const owner = resolve([code.schema, code.table ?? ''])
     return code.kind === 'view' && owner.relation?.kind === 'view' ? [] : [[code, owner] as const]
   })
-  const columns = indexBy(objects.columns, ({ table }) => table)
-  const references = indexBy(
+  const columns = indexByName(objects.columns, ({ table }) => table)
+  const references = indexByName(
     objects.references,
     ({ child }) => resolve(child).placed?.physical ?? '',
   )

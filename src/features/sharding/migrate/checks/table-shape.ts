@@ -1,7 +1,8 @@
 /** What the catalog says about the columns and unique indexes of a table. */
+
 import { textOf } from '../../../../core/sql/join/runner.ts'
+import { quoteNames } from '../../database/literals.ts'
 import type { Shard } from '../../database/shard.ts'
-import { quoteNames } from '../../resharding/schema/engine.ts'
 import { loadLexer } from '../../sql/syntax/parser.ts'
 import { isName, type SqlDialect, TokenCursor } from '../../sql/syntax/tokens.ts'
 import { ask } from '../connections.ts'

@@ -1,8 +1,9 @@
 /** Drops the tables and views that other databases than the default one needed only to repeat the history. */
+
 import { outcomeOf } from '../../../../core/errors/errors.ts'
+import { textLiteral } from '../../database/literals.ts'
 import type { Shard } from '../../database/shard.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
-import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import {
   ask,
   type ConnectedShard,

@@ -1,13 +1,14 @@
 /** Moves the rows that the history has written to their databases and table shards. */
+
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import { type Column, findColumns, readKeyKinds } from '../../database/catalog.ts'
+import { joinBalanced, quoteNames, textLiteral, tupleSql } from '../../database/literals.ts'
 import { canonicalKey } from '../../map/shard-key.ts'
 import { bucketFinder } from '../../map/split-ranges.ts'
 import { tableName } from '../../map/table-shards.ts'
-import { insertSql, joinBalanced, textLiteral, tupleSql } from '../../resharding/rows/row-sql.ts'
-import { quoteNames } from '../../resharding/schema/engine.ts'
+import { insertSql } from '../../resharding/rows/row-sql.ts'
 import { engines } from '../../resharding/schema/schema.ts'
 import { ask, type ConnectedShard, typedError } from '../connections.ts'
 import type { Draft } from '../draft.ts'

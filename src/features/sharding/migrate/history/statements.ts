@@ -1,6 +1,6 @@
 /** The statements of the history. They change only where table shards need their physical names. */
+import { textLiteral } from '../../database/literals.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
-import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { loadLexer } from '../../sql/syntax/parser.ts'
 import { render } from '../../sql/syntax/render.ts'

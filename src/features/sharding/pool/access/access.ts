@@ -91,8 +91,10 @@ export function sendUnsharded(
   if (!isWrite && holdsNothing(session))
     return sendAlone(session, context.home, request).catch((error) => failRead(context.home, error))
   return inTransaction(session, async (transaction) => {
-    if (isWrite) requireDefault(context, 'A table that is not sharded')
-    if (isWrite) requireWritable(transaction)
+    if (isWrite) {
+      requireDefault(context, 'A table that is not sharded')
+      requireWritable(transaction)
+    }
     const local = await transaction.localOf(context.home)
     if (isWrite || (await transaction.isolation()) === 'serializable')
       await transaction.bind([unshardedTables])
@@ -130,6 +132,9 @@ export const lastValueError = ({ calls }: StatementFacts): Error =>
     `${calls[0]?.name}() is known only on the connection of the last write`,
     'Use RETURNING or the insertId of the result, or call it in the transaction of that write, for the same shard key',
   )
+
+/** Each stands for one of the readers of `ShardAccess`. */
+type ReadPurpose = 'any server' | 'primary' | 'keys' | 'unique'
 
 export class StatementAccess implements ShardAccess {
   readonly router: Router
@@ -173,8 +178,8 @@ export class StatementAccess implements ShardAccess {
     const [ended] = await Promise.allSettled([this.#running])
     const transaction = this.#implicit as PoolTransaction | undefined
     this.session.transaction = undefined
-    if (transaction)
-      await (ended.status === 'fulfilled' ? commit(transaction) : transaction.rollback())
+    if (ended.status === 'rejected') await transaction?.rollback()
+    else if (transaction) await commit(transaction)
     return this.#running
   }
 
@@ -207,13 +212,16 @@ export class StatementAccess implements ShardAccess {
       return sendBroadcast(transaction, this.router, request)
     })
 
-  readonly writeOne: ShardAccess['writeOne'] = async (key, request) =>
-    (holdsNothing(this.session) &&
-      (await trySingleWrite(this.session, this.router, key, request))) ||
-    inTransaction(this.session, async (transaction) => {
+  readonly writeOne: ShardAccess['writeOne'] = async (key, request) => {
+    if (holdsNothing(this.session)) {
+      const result = await trySingleWrite(this.session, this.router, key, request)
+      if (result) return result
+    }
+    return inTransaction(this.session, async (transaction) => {
       const [local] = (await this.#fence(transaction, [key])).keys()
       return (local as LocalTransaction).send(request)
     })
+  }
 
   readonly write: ShardAccess['write'] = (keys, work) =>
     inTransaction(this.session, async (transaction) => {
@@ -224,20 +232,19 @@ export class StatementAccess implements ShardAccess {
       for (const local of undoable) await local.run('SAVEPOINT holdfast_statement')
       let hasFailed = false
       const restores: (() => Promise<void>)[] = []
+      const sendUnlessFailed = (tx: unknown, request: SqlRequest): Promise<SqlResult> => {
+        if (hasFailed) return Promise.reject(new ClosedError('the statement has failed'))
+        return this.client.send(tx, request).catch((error: unknown) => {
+          // After a deadlock, a queued statement would commit by itself.
+          hasFailed = true
+          throw error
+        })
+      }
       const targets = [...groups].map(
         ([local, keys]): WriteTarget => ({
           keys,
           restoreWith: (text) => restores.push(() => local.restore(text)),
-          send: (request) =>
-            local.use((tx) =>
-              hasFailed
-                ? Promise.reject(new ClosedError('the statement has failed'))
-                : this.client.send(tx, request).catch((error: unknown) => {
-                    // After a deadlock, a queued statement would commit by itself.
-                    hasFailed = true
-                    throw error
-                  }),
-            ),
+          send: (request) => local.use((tx) => sendUnlessFailed(tx, request)),
         }),
       )
       try {
@@ -279,26 +286,27 @@ export class StatementAccess implements ShardAccess {
       throw lastValueError(this.#facts)
   }
 
-  #reader(purpose: 'any server' | 'primary' | 'keys' | 'unique'): ReadShards {
-    const isPrimary = purpose !== 'any server'
-    const session = this.session
-    const { settings, signal, context } = session
-    if (!holdsNothing(session)) {
-      const readOnce: ReadShards = (scope, work) =>
-        inTransaction(session, async (transaction) => {
-          if (transaction.progress.broadcast && scope !== 'any')
-            await shareForRead(transaction, this.#facts.tables)
-          const read = isPrimary
-            ? readNewest(transaction, this.router, purpose)
-            : readInTransaction(transaction, this.router)
-          return read(scope, (targets) => {
-            if (purpose !== 'unique') this.#requireLastWriter(targets.map(({ view }) => view.shard))
-            return work(targets)
-          })
+  #reader(purpose: ReadPurpose): ReadShards {
+    if (holdsNothing(this.session)) return this.#readerWithoutTransaction(purpose !== 'any server')
+    const readOnce: ReadShards = (scope, work) =>
+      inTransaction(this.session, async (transaction) => {
+        if (transaction.progress.broadcast && scope !== 'any')
+          await shareForRead(transaction, this.#facts.tables)
+        const read =
+          purpose === 'any server'
+            ? readInTransaction(transaction, this.router)
+            : readNewest(transaction, this.router, purpose)
+        return read(scope, (targets) => {
+          if (purpose !== 'unique') this.#requireLastWriter(targets.map(({ view }) => view.shard))
+          return work(targets)
         })
-      if (!this.isAutocommit) return readOnce
-      return (scope, work) => repeatRead(this.router, () => readOnce(scope, work), isTableRebuilt)
-    }
+      })
+    if (!this.isAutocommit) return readOnce
+    return (scope, work) => repeatRead(this.router, () => readOnce(scope, work), isTableRebuilt)
+  }
+
+  #readerWithoutTransaction(isPrimary: boolean): ReadShards {
+    const { settings, signal, context } = this.session
     const read = readShards(this.router, { signal, isPrimary, isForPool: true })
     return (scope, work) =>
       read(scope, (targets) =>

@@ -4,6 +4,7 @@
  * They usually do so at the commit, on connections of their own. A transaction that also uses sharded tables must see its changes
  * there. It shares the broadcast: its own parts repeat the events, and in an atomic pool they all commit in two phases.
  */
+
 import { ConfigurationError, StoreBusyError } from '../../../../core/errors/errors.ts'
 import { withCascades } from '../../broadcast/moving.ts'
 import { completeCopies, type Proposal, propose } from '../../broadcast/proposal.ts'
@@ -25,11 +26,10 @@ import {
   sourceSettings,
 } from '../../broadcast/source.ts'
 import { writeState } from '../../broadcast/state.ts'
-import { runSteps, type Steps } from '../../database/shard.ts'
+import { runSteps, type Steps, statements } from '../../database/shard.ts'
 import { clearGuardSql, guardSettings } from '../../guard/settings.ts'
 import type { Router } from '../../map/router.ts'
 import { getShard } from '../../map/shard-map.ts'
-import { statements } from '../../resharding/schema/engine.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
@@ -199,11 +199,11 @@ export async function shareForRead(
 ): Promise<void> {
   const { set, engine } = transaction.context
   const { open } = transaction.progress.broadcast as PoolBroadcast
-  const isAffected =
-    tables.some((table) => set.broadcast.includes(table)) ||
-    (tables.some((table) => set.logicalTables.has(table)) &&
-      (open.before === undefined || mayCascade(engine, open.recorder.references, open.statements)))
-  if (isAffected) await shareBroadcast(transaction)
+  const readsCopies = tables.some((table) => set.broadcast.includes(table))
+  const mayReadCascades =
+    tables.some((table) => set.logicalTables.has(table)) &&
+    (open.before === undefined || mayCascade(engine, open.recorder.references, open.statements))
+  if (readsCopies || mayReadCascades) await shareBroadcast(transaction)
 }
 
 /** Call it before the commit. @returns what remains to be done after it. */

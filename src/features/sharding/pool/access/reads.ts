@@ -34,13 +34,15 @@ async function withViews<Result>(
   scope: Exclude<ReadScope, 'any'>,
   attempt: (views: readonly ShardView[], buckets: readonly number[]) => Attempt<Result>,
 ): Promise<Result> {
-  for (let pause = createPause(router), isFirst = true; !pause.isOver(); isFirst = false) {
+  const pause = createPause(router)
+  for (let isFirst = true; !pause.isOver(); isFirst = false) {
     const buckets = scope === 'all' ? router.allBuckets() : scope.map(router.bucketOf)
-    const views =
-      (isFirst && router.cachedViews(buckets)) ||
-      (await router.locate(buckets).catch(async (error: unknown) => {
-        if (!(await router.reload(error))) throw error
-      }))
+    let views = isFirst ? router.cachedViews(buckets) : undefined
+    views ??= await router.locate(buckets).catch(async (error: unknown) => {
+      const hasNewMap = await router.reload(error)
+      if (!hasNewMap) throw error
+      return undefined
+    })
     const done = views && (await attempt(views, buckets))
     if (done) return done.result
   }
@@ -77,15 +79,18 @@ export function readInTransaction(transaction: PoolTransaction, shared: Router):
     }
     let isFirst = transaction.locals.size === 0
     return withViews(router, scope, async (views, buckets) => {
-      if (isFirst && !(await holdBuckets(transaction, router, views, buckets))) return undefined
-      isFirst = false
+      if (isFirst) {
+        const areHeld = await holdBuckets(transaction, router, views, buckets)
+        if (!areHeld) return undefined
+        isFirst = false
+      }
       const shards = views.map(({ shard }) => shard)
+      // Whether the snapshots of the transaction have the buckets where these views have them.
       const isCurrent = () =>
-        [...transaction.locals.values()].every((local) =>
-          shards.includes(local.shard)
-            ? views.includes(local.view as ShardView)
-            : !buckets.some((bucket) => holds(local, bucket)),
-        )
+        [...transaction.locals.values()].every((local) => {
+          if (shards.includes(local.shard)) return views.includes(local.view as ShardView)
+          return !buckets.some((bucket) => holds(local, bucket))
+        })
       const locals: LocalTransaction[] = []
       if (isCurrent()) for (const shard of shards) locals.push(await transaction.localOf(shard))
       await requireSerializable(transaction, scope)
@@ -140,12 +145,14 @@ function viewInSnapshot(local: LocalTransaction, known: readonly ShardView[]): P
   const run: Shard['run'] = (statement) => local.use((tx) => shard.dialect.run(tx, statement))
   return local.asOwner(async () => {
     const version = Number((await run(selectHead(shard))).rows[0]?.version)
-    local.view = [...known, local.view].find(
+    const same = [...known, local.view].find(
       (view) => view?.shard === shard && view.version === version,
-    ) ?? {
-      ...(await readHoldings({ ...shard, run })),
-      shard,
-      validUntilMs: Number.NEGATIVE_INFINITY,
+    )
+    if (same) {
+      local.view = same
+    } else {
+      const holdings = await readHoldings({ ...shard, run })
+      local.view = { ...holdings, shard, validUntilMs: Number.NEGATIVE_INFINITY }
     }
     return local.view
   })
@@ -179,7 +186,10 @@ async function readInSnapshots<Result>(
   const result = await work(chosen.map((local) => targetOf(local)))
   for (const local of chosen) {
     local.hasReadShards = true
-    if (local.view !== (await viewInSnapshot(local, []))) return undefined
+    // At READ COMMITTED, buckets may have moved during the read.
+    const before = local.view
+    const after = await viewInSnapshot(local, [])
+    if (after !== before) return undefined
   }
   return { result }
 }
@@ -197,10 +207,10 @@ export function readNewest(
 ): ReadShards {
   const { context, locals } = transaction
   const isPostgres = context.engine === 'postgres'
-  const isBeside = async () =>
-    purpose === 'unique'
-      ? transaction.keepsSnapshot()
-      : !isPostgres && (await transaction.isolation()) === 'repeatable read'
+  async function isBeside(): Promise<boolean> {
+    if (purpose === 'unique') return transaction.keepsSnapshot()
+    return !isPostgres && (await transaction.isolation()) === 'repeatable read'
+  }
   const outside = (view: ShardView): ReadTarget => ({
     view,
     use: (work) => readBeside(transaction, view.shard, work),

@@ -14,6 +14,7 @@ import { getShard, type ShardSet } from '../../map/shard-map.ts'
 import { logicalName } from '../../migrate/names.ts'
 import type { QueryCatalog } from '../../query/logical-catalog.ts'
 import { catalogOf } from '../../query/query-catalog.ts'
+import { isInTransaction } from '../../sql/pool/clients.ts'
 import { nameCustomTypes } from '../../sql/pool/custom-types.ts'
 import {
   canPipelineSettings,
@@ -119,23 +120,17 @@ function needsGuard(
 ): boolean {
   const key = set.tables.get(physical) ?? []
   const logical = logicalName(set, physical)
-  return (
-    triggered.has(physical) ||
-    foreignKeys.some(
-      ({ table, columns, parent, parentColumns }) =>
-        table === logical &&
-        set.logicalTables
-          .get(parent)
-          ?.some((column, at) => columns[parentColumns.indexOf(column)] !== key[at]),
-    )
-  )
+  const mayCrossKeys = ({ columns, parent, parentColumns }: (typeof foreignKeys)[number]) =>
+    set.logicalTables
+      .get(parent)
+      ?.some((one, at) => columns[parentColumns.indexOf(one)] !== key[at])
+  if (triggered.has(physical)) return true
+  return foreignKeys.some((one) => one.table === logical && mayCrossKeys(one))
 }
 
 /** To parse and copy a longer text again would cost more than the round trips that it saves. */
 const embeddedLengthMax = 65_536
 const outOfRange = 1690
-/** SERVER_STATUS_IN_TRANS of the protocol. */
-const inTransaction = 1
 
 /**
  * mysql2 cannot pipeline, so the fence becomes part of the first key of a plain INSERT, where it overflows unless the bucket is
@@ -149,7 +144,8 @@ function embedded(
 ): FencedWrite | undefined {
   const { text } = request
   if (text.length > embeddedLengthMax) return undefined
-  const [statement] = /^\s*insert\b/i.test(text) ? (parser.current?.(text) ?? []) : []
+  if (!/^\s*insert\b/i.test(text)) return undefined
+  const statement = parser.current?.(text)[0]
   if (statement?.tree.kind !== 'insert') return undefined
   const { conflict, source, columns, table } = statement.tree
   if (conflict || source?.kind !== 'values') return undefined
@@ -179,8 +175,7 @@ function embedded(
     try {
       const result = await client.send(connection, fenced)
       // The real pool has autocommit off.
-      if (Object(result)[0].serverStatus & inTransaction)
-        await client.send(connection, { text: 'COMMIT', values: [] })
+      if (isInTransaction(result)) await client.send(connection, { text: 'COMMIT', values: [] })
       return result
     } catch (error) {
       if (!isConnectionLost(error)) await client.send(connection, { text: 'ROLLBACK', values: [] })

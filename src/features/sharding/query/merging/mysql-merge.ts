@@ -65,12 +65,9 @@ function findSource(node: Node, plan: MergePlan, columns: PartialColumns): Sourc
       /^bit\b/.test(resolved.typeOf(node) ?? '')
     return { column: columns.name(node) + (isNumber ? ' + 0' : ''), row: raw`${rowNumber}` }
   }
-  if (
-    is(node, 'AggregateFunctionNode') &&
-    !node.distinct &&
-    !plan.needsRows &&
-    /^(min|max)$/.test(node.func)
-  ) {
+  const isExtreme =
+    is(node, 'AggregateFunctionNode') && !node.distinct && /^(min|max)$/.test(node.func)
+  if (isExtreme && !plan.needsRows) {
     // A union keeps MySQL's JSON, which `group_concat` would sort as text.
     if (contains(node, (part) => resolved.typeOf(part) === 'json')) return undefined
     const column = columns.name(node)
@@ -113,11 +110,11 @@ export function planMysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlM
   const inexact = literals.filter(
     (node) => mentions(node, inexactTypes) && !mentions(node, notNumbers),
   )
-  const picked = resolved.outputs.flatMap(({ name, label = name, node }, at) =>
-    sources[at]
-      ? [{ name, label, at, isBoolean: resolved.typeOf(node) === 'tinyint(1)', ...sources[at] }]
-      : [],
-  )
+  const picked = resolved.outputs.flatMap(({ name, label = name, node }, at) => {
+    const source = sources[at]
+    if (source === undefined) return []
+    return { name, label, at, isBoolean: resolved.typeOf(node) === 'tinyint(1)', ...source }
+  })
   // Of two outputs with one name, the last one counts.
   const parsed = picked.filter(
     ({ name, at }) => outputs.findLastIndex((output) => output.name === name) === at,
@@ -192,10 +189,8 @@ function rankedOrder(
   return final.order.map((item) => {
     const column = ranked.find((name) => fingerprint(raw`${name}`) === fingerprint(item.orderBy))
     if (column === undefined || item.collation) return item
-    return {
-      ...item,
-      orderBy: regroups ? raw`min(${rankColumn(column)})` : raw`${rankColumn(column)}`,
-    }
+    const rank = rankColumn(column)
+    return { ...item, orderBy: regroups ? raw`min(${rank})` : raw`${rank}` }
   })
 }
 

@@ -80,19 +80,21 @@ function overGroups(
     )
   }
 
-  /** A literal lacks SQLite's affinity and MySQL's ENUM, SET and YEAR, so the shards compare their own columns. */
+  /** A literal lacks SQLite's affinity and MySQL's ENUM, SET and YEAR. */
+  function needsColumnTypes(node: Node): boolean {
+    if (dialect === 'postgres') return false
+    if (isComparison(node)) return true
+    if (dialect === 'sqlite') return is(node, 'CaseNode')
+    return 'isWritten' in node && contains(node, (part) => lostInLiterals.test(typeOf(part) ?? ''))
+  }
+
+  /** Leaves to the shards what only their own columns can compute. */
   function replace(node: Node): Node | undefined {
     const replacement = merge(node)
-    const compares =
-      isComparison(node) ||
-      ('isWritten' in node &&
-        dialect === 'mysql' &&
-        contains(node, (part) => lostInLiterals.test(typeOf(part) ?? ''))) ||
-      (dialect === 'sqlite' && is(node, 'CaseNode'))
-    if (replacement !== undefined || !compares || dialect === 'postgres') return replacement
+    if (replacement !== undefined || !needsColumnTypes(node)) return replacement
     if (contains(node, isAggregate)) {
-      const inner = (part: Node): Node => rewrite(part, replace)
-      return dialect === 'sqlite' ? withAffinity(node, typeOf, inner) : undefined
+      if (dialect !== 'sqlite') return undefined
+      return withAffinity(node, typeOf, (part) => rewrite(part, replace))
     }
     // MySQL allows a selected expression only over groups that are columns.
     if (!contains(node, isRowValue) || (dialect === 'mysql' && contains(node, isUngrouped)))
@@ -111,10 +113,10 @@ function planFinal(
 ) {
   const { outputs, groups, having, order, typeOf } = resolved
   const found: AggregateFunctionNode[] = []
-  findBelow(
-    [outputs, having, order],
-    (node) => is(node, 'AggregateFunctionNode') && !found.push(node),
-  )
+  findBelow([outputs, having, order], (node) => {
+    if (is(node, 'AggregateFunctionNode')) found.push(node)
+    return false
+  })
   // Only MySQL takes a HAVING without groups and aggregates for a WHERE.
   const hasGroups = groups.length + found.length > 0 || (!!having && dialect !== 'mysql')
   // Groups that lie on one shard each are finished there.
@@ -126,7 +128,9 @@ function planFinal(
   })
   const groupNames = [...new Set(groups.map(columns.group))]
   // Two calls of a function such as random() have two values.
-  for (const { node } of hasGroups ? [] : outputs) if (!isRowValue(node)) columns.separate(node)
+  if (!hasGroups) {
+    for (const { node } of outputs) if (!isRowValue(node)) columns.separate(node)
+  }
 
   function finalClauses(rows: readonly Row[]): ResolvedClauses {
     const merge = regroups
@@ -182,11 +186,12 @@ export function splitQuery(
       ? planMysqlMerge({ ...plan, ...options, resolved, isDistinct }, columns)
       : undefined
   const needsAllRows = regroups || (groups.length > 0 && isDistinct)
+  const partialHaving = () => (mysql ? havingByAlias(resolved, columns) : having)
   // By position, since Postgres does not see that two parameters are equal.
   const clauses: ResolvedClauses = {
     outputs: columns.nodes.map((node) => ({ name: columns.name(node), node })),
     groups: needsRows ? [] : [...columns.grouped].map((at) => raw`${String(at)}`),
-    having: regroups ? undefined : mysql ? havingByAlias(resolved, columns) : having,
+    having: regroups ? undefined : partialHaving(),
     order: byPosition(needsAllRows ? [] : order, ({ orderBy }) => columns.position(orderBy)),
   }
   const source = {
@@ -242,11 +247,9 @@ export function splitQuery(
 
 function valuesSql(rows: readonly Row[]): string {
   // Postgres cannot read such a literal.
-  if (
-    Object.values(rows[0] ?? {}).some((literal) =>
-      /::record(\[\])?$/.test(String(literal).slice(-10)),
-    )
-  )
+  const isRecord = (literal: unknown): boolean =>
+    /::record(\[\])?$/.test(String(literal).slice(-10))
+  if (Object.values(rows[0] ?? {}).some(isRecord))
     throw unsupported(
       'a row value to merge from several shards',
       'its columns, or to_jsonb() of it',

@@ -2,9 +2,10 @@
  * A left join from broadcast tables to a sharded one. Every database would keep the broadcast rows that match nothing in
  * it. So a first query finds where each row has a match, and only that database, or else the first, may keep it unmatched.
  */
+
 import type { SelectQueryNode } from 'kysely'
 import type { Dialect } from '../../database/dialects.ts'
-import { tupleSql } from '../../resharding/rows/row-sql.ts'
+import { tupleSql } from '../../database/literals.ts'
 import type { QueryCatalog } from '../logical-catalog.ts'
 import { andWhere, joinNodes, type Rewrite } from '../physical.ts'
 import type { Source } from '../route.ts'

@@ -1,15 +1,16 @@
 /**
  * The tables of other features that join a transaction on a shard. Their rows do not name a shard key.
  */
+
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import { allExistSql } from '../../../../core/runtime/migrations/sql-schema.ts'
 import { revokeDefaultGrantsSql } from '../../../../core/runtime/migrations/sql-statements.ts'
 import { hasTable } from '../../../../core/runtime/migrations/sql-target.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
+import type { Field } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query } from '../../database/shard.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
-import type { Field } from '../rows/row-sql.ts'
-import { query } from '../schema/engine.ts'
 
 const featureTables = [
   'holdfast_effects',
@@ -59,7 +60,8 @@ export async function listPresentTables(shard: Shard): Promise<FeatureTable[]> {
 
 /** The statements that create the table as the source has it. Those of Postgres leave out the outbox's storage options. */
 function* readDefinition(source: Shard, target: Shard, table: FeatureTable): Steps<string[]> {
-  const [from, to] = [qualifyTable(source, table), qualifyTable(target, table)]
+  const from = qualifyTable(source, table)
+  const to = qualifyTable(target, table)
   if (source.dialect.name === 'mysql')
     return (yield* query(`SHOW CREATE TABLE ${table}`)).map((row) => textOf(row['Create Table']))
   if (source.dialect.name === 'sqlite') {

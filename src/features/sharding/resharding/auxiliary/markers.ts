@@ -5,11 +5,11 @@
  */
 
 import { textOf } from '../../../../core/sql/join/runner.ts'
+import { escapeForCondition, type Field, tupleSql } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
-import type { Field } from '../rows/row-sql.ts'
-import { escapeForCondition, tupleSql } from '../rows/row-sql.ts'
-import { insertTuples, nextChunk, readTuples, startWalk } from '../rows/row-steps.ts'
-import { query } from '../schema/engine.ts'
+import { query } from '../../database/shard.ts'
+import { Walk } from '../rows/chunks.ts'
+import { insertTuples, readTuples } from '../rows/row-steps.ts'
 import { bytes, type FeatureTable, integer, qualifyTable, text } from './feature-tables.ts'
 
 interface MarkerTable {
@@ -65,17 +65,20 @@ export interface MarkerCopy {
  * move. A rollback without a shard key leaves a refusal in every shard, which must not replace the marker that applied.
  */
 function onConflict({ dialect }: Shard, { name, age }: MarkerTable): string {
+  const isMysql = dialect.name === 'mysql'
+  // Only the markers of participants have a state.
+  if (name !== 'holdfast_effects')
+    return isMysql
+      ? ` ON DUPLICATE KEY UPDATE ${age.name} = ${age.name}`
+      : ' ON CONFLICT DO NOTHING'
   const rank = (state: string): string =>
     `CASE ${state} WHEN 'new' THEN 0 WHEN 'refused' THEN 1 WHEN 'applied' THEN 2 ELSE 3 END`
-  const columns = name === 'holdfast_effects' ? ['result', 'at_ms', 'state'] : []
-  if (dialect.name === 'mysql') {
+  // MySQL assigns from left to right, so `state` is last.
+  const columns = ['result', 'at_ms', 'state']
+  if (isMysql) {
     const isLater = `${rank('state')} < ${rank('VALUES(state)')}`
-    const changes = columns.map(
-      (column) => `${column} = IF(${isLater}, VALUES(${column}), ${column})`,
-    )
-    return ` ON DUPLICATE KEY UPDATE ${changes.join() || `${age.name} = ${age.name}`}`
+    return ` ON DUPLICATE KEY UPDATE ${columns.map((column) => `${column} = IF(${isLater}, VALUES(${column}), ${column})`)}`
   }
-  if (columns.length === 0) return ' ON CONFLICT DO NOTHING'
   return ` ON CONFLICT (scope, id) DO UPDATE SET ${columns.map((column) => `${column} = excluded.${column}`)}
     WHERE ${rank(`${name}.state`)} < ${rank('excluded.state')}`
 }
@@ -105,34 +108,31 @@ function* groupConditions(source: Shard, { name, group }: MarkerTable): Steps<st
 }
 
 export async function copyMarkers(copy: MarkerCopy): Promise<void> {
+  for (const marker of markerTables.filter(({ name }) => copy.tables.includes(name))) {
+    for (const group of await copy.source.read(groupConditions(copy.source, marker))) {
+      for (const age of ageConditions(copy, marker))
+        await copyRange(copy, marker, `${group} AND ${age}`)
+    }
+  }
+}
+
+async function copyRange(copy: MarkerCopy, marker: MarkerTable, where: string): Promise<void> {
   const { source, target } = copy
   const { dialect } = source
-  for (const marker of markerTables.filter(({ name }) => copy.tables.includes(name))) {
-    const fields = [
-      ...(marker.group ? [marker.group] : []),
-      marker.age,
-      ...marker.id,
-      ...marker.rest,
-    ]
-    const groups = await source.read(groupConditions(source, marker))
-    for (const where of groups.flatMap((group) =>
-      ageConditions(copy, marker).map((age) => `${group} AND ${age}`),
-    )) {
-      const walk = startWalk({ table: qualifyTable(source, marker.name), fields, where }, [
-        marker.age,
-        ...marker.id,
-      ])
-      function* next() {
-        return yield* readTuples(dialect, yield* nextChunk(dialect, walk))
-      }
-      while (!walk.isDone) {
-        const tuples = await source.read(next())
-        const into = { table: qualifyTable(target, marker.name), fields, where }
-        if (tuples.length > 0)
-          await target.write(insertTuples(dialect, into, tuples, onConflict(target, marker)))
-        if (!walk.isDone) await copy.throttle()
-      }
-    }
+  const cursor = [marker.age, ...marker.id]
+  const fields = [...(marker.group ? [marker.group] : []), ...cursor, ...marker.rest]
+  const from = { table: qualifyTable(source, marker.name), fields, where }
+  const into = { ...from, table: qualifyTable(target, marker.name) }
+  const walk = new Walk(dialect, from, cursor)
+  function* readChunk(): Steps<string[]> {
+    const chunk = yield* walk.next()
+    return yield* readTuples(dialect, chunk)
+  }
+  while (!walk.isDone) {
+    const tuples = await source.read(readChunk())
+    if (tuples.length > 0)
+      await target.write(insertTuples(dialect, into, tuples, onConflict(target, marker)))
+    if (!walk.isDone) await copy.throttle()
   }
 }
 

@@ -7,11 +7,12 @@
 import { physicalDefinition, readObjects } from '../../check/catalog/catalog.ts'
 import { sequenceUses } from '../../check/code/draws.ts'
 import { schemaGraph } from '../../check/code/walk.ts'
+import { textLiteral } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query, queryEach } from '../../database/shard.ts'
 import type { Definition } from '../../definition.ts'
 import { rangeMin, readMariadbSequence, readUniqueness } from '../../guard/uniqueness.ts'
-import { type Layout, textLiteral } from '../rows/row-sql.ts'
-import { query, queryEach } from '../schema/engine.ts'
+import type { Layout } from '../rows/row-sql.ts'
 import type { Side } from '../schema/schema.ts'
 
 /** Other sessions draw ids meanwhile, and `setval` must not put the sequence behind them. */
@@ -90,7 +91,8 @@ function catchUpSql(
   const isInStep = (other.last - last) % increment === 0n
   const rangeStart = isUnique ? other.last : other.start
   const steps = stepsTo(other.last)
-  if ((isInStep && rangeStart - last >= rangeMin) || steps >= stepsTo(end)) return []
+  const isOtherRange = isInStep && rangeStart - last >= rangeMin
+  if (isOtherRange || steps >= stepsTo(end)) return []
   // MariaDB may still have lower numbers in its cache, and never sets a sequence back.
   if (dialect.name === 'mysql')
     return [`SELECT SETVAL(${name}, ${last + steps * increment}) AS value`]
@@ -115,7 +117,8 @@ export async function followSequences(
     shard.dialect.name === 'sqlite'
       ? []
       : shard.read(readUsedSequences(shard, physicalDefinition({ tables, broadcast })))
-  const [sources, targets] = [await used(source), await used(target)]
+  const sources = await used(source)
+  const targets = await used(target)
   const pairs = sources.flatMap((from) => {
     const to =
       targets.find(({ quoted }) => quoted === from.quoted) ??
@@ -129,24 +132,20 @@ export async function followSequences(
     const selects = (yield* readPositions(target, names('to'))).flatMap((own) => {
       const same = pairs.filter(({ to }) => to.quoted === own.name).map(({ from }) => from)
       const other = others.find(({ name }) => name === same[0]?.quoted)
-      return other
-        ? catchUpSql(
-            target,
-            own,
-            other,
-            same.some(({ isUnique }) => isUnique),
-          )
-        : []
+      if (other === undefined) return []
+      const isUnique = same.some((one) => one.isUnique)
+      return catchUpSql(target, own, other, isUnique)
     })
     if (selects.length > 0) yield* query(selects.join(' UNION ALL '))
   }
   return async () => {
-    if (pairs.length > 0)
-      await target.write(catchUp(await source.read(readPositions(source, names('from')))))
+    if (pairs.length === 0) return
+    const positions = await source.read(readPositions(source, names('from')))
+    await target.write(catchUp(positions))
   }
 }
 
-/** It skips a sequence that the role may not use. A resharding rejects those beforehand. */
+/** Advances the sequences of Postgres past the ids in their columns. It skips a sequence that the role may not use. A resharding rejects those beforehand. */
 export function* advanceSequences({ shard, schema }: Side): Steps<void> {
   const { quote } = shard.dialect
   const literal = (name: string): string => `'${name.replaceAll("'", "''")}'`
@@ -170,18 +169,15 @@ export function* advanceSequences({ shard, schema }: Side): Steps<void> {
       (most, one) => (one.name === name && one.highest > most ? one.highest : most),
       -(2n ** 63n),
     )
-  for (let isRising = true; isRising; ) {
-    const found = yield* queryEach(
-      used.map(
-        ({
-          name,
-          table,
-          column,
-          max,
-        }) => `SELECT max(${quote(column)})::text AS id FROM ${quote(table)}
-        WHERE ${quote(column)} > ${highestOf(name)} AND ${quote(column)} <= least(${highestOf(name) + rangeMin}, ${max})::int8`,
-      ),
-    )
+  // Climbs through the ids in steps of `rangeMin`, and so stops at the first gap of that size.
+  let isRising = true
+  while (isRising) {
+    const selects = used.map(({ name, table, column, max }) => {
+      const id = quote(column)
+      return `SELECT max(${id})::text AS id FROM ${quote(table)}
+        WHERE ${id} > ${highestOf(name)} AND ${id} <= least(${highestOf(name) + rangeMin}, ${max})::int8`
+    })
+    const found = yield* queryEach(selects)
     isRising = found.some(([row]) => row?.id)
     for (const [at, one] of used.entries())
       one.highest = BigInt(String(found[at]?.[0]?.id ?? one.highest))

@@ -3,18 +3,15 @@
  * positions of sequences.
  */
 
-import type { Runtime } from '../../../../core/runtime/runtime.ts'
 import { sleep } from '../../../../core/runtime/sleep.ts'
 import { deleteChanges } from '../../database/ownership.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import { type CopyContext, read } from '../rows/copy.ts'
+import type { StandbyContext } from '../standbys.ts'
 import { createMissing, type FeatureTable, listPresentTables } from './feature-tables.ts'
-import { copyMarkers, responseLeadMs } from './markers.ts'
+import { copyMarkers, type MarkerCopy, responseLeadMs } from './markers.ts'
 import { handOverOutbox, type OutboxProgress } from './outbox.ts'
 import { advanceSequences, followSequences } from './sequences.ts'
-
-/** Brings the target up to date. @param relayMs how long the relay of an outbox may take. */
-export type AuxiliarySync = (copy: CopyContext, relayMs: number) => Promise<void>
 
 /** Allows for a step in a writer's clock. */
 const slackMs = 2_000
@@ -26,57 +23,70 @@ function* takeTimes(shard: Shard, buckets: readonly number[]): Steps<number[]> {
     `SELECT id, shard_key FROM holdfast_shard_change WHERE scope = ? AND bucket IN (${buckets.map((bucket) => ~bucket)}) LIMIT ${timesMax}`,
     shard.scope,
   )
-  if (rows.length > 0)
-    yield deleteChanges(
-      shard,
-      rows.map(({ id }) => id),
-    )
+  const ids = rows.map(({ id }) => id)
+  if (ids.length > 0) yield deleteChanges(shard, ids)
   return rows.map((row) => Number(row.shard_key))
 }
 
-/**
- * @param buckets all that move from this source to this target.
- * @param appTarget the target, connected with the application's role.
- */
-export function createAuxiliarySync(
-  { clock, timers }: Runtime,
-  signal: AbortSignal,
-  buckets: readonly number[],
-  appTarget: Shard,
-): AuxiliarySync {
-  const outbox: OutboxProgress = { copied: new Set() }
-  let syncedTables: readonly FeatureTable[] = []
-  let previousMs = 0
-  let leadMs = 0
-  let syncSequences: (() => Promise<void>) | undefined
+/** One serves all groups that move from one source to one target, so that only the first copies all markers. */
+export class AuxiliarySync {
+  readonly #context: StandbyContext
+  readonly #buckets: readonly number[]
+  readonly #outbox: OutboxProgress = { copied: new Set() }
+  #syncSequences: (() => Promise<void>) | undefined
+  /** The tables that the last copy of markers found, and the wall-clock time at which it began. */
+  #syncedTables: readonly FeatureTable[] = []
+  #syncedAtMs = 0
+  #responseLeadMs = 0
 
-  return async (copy, relayMs) => {
-    const [source, target] = [copy.source.shard, copy.target.shard]
-    const throttle = () => copy.throttle(true)
+  constructor(context: StandbyContext, buckets: readonly number[]) {
+    this.#context = context
+    this.#buckets = buckets
+  }
+
+  /** Brings the target up to date. @param relayMs how long the relay of an outbox may take. */
+  async sync(copy: CopyContext, relayMs: number): Promise<void> {
+    const source = copy.source.shard
+    const target = copy.target.shard
+    const { node, signal } = this.#context
+    const { clock, timers } = node.runtime
     const untilMs = clock.monotonicMs() + relayMs
-    syncSequences ??= await followSequences(copy, source, target)
-    await syncSequences()
+    this.#syncSequences ??= await followSequences(copy, source, target)
+    await this.#syncSequences()
     if (copy.target.schema.sequences.length > 0)
       await read(copy.target, advanceSequences(copy.target))
+
     // On SQLite the first use creates a table, so one can appear at any time.
     const tables = await listPresentTables(source)
     if (tables.length === 0) return
-    const isNew = String(tables) !== String(syncedTables)
-    if (isNew) await createMissing(source, appTarget, tables)
-    const nowMs = Math.floor(clock.wallMs())
-    if (isNew && tables.includes('holdfast_answer')) leadMs = await responseLeadMs(source, nowMs)
-    let oldestMs = previousMs
-    for (let isMore = true; isMore; ) {
-      const times = await source.write(takeTimes(source, buckets))
-      oldestMs = Math.min(oldestMs, ...times)
-      isMore = times.length === timesMax
-    }
-    const sinceMs = isNew ? undefined : oldestMs - slackMs
-    await copyMarkers({ source, target, tables, sinceMs, responseLeadMs: leadMs, throttle })
-    syncedTables = tables
-    previousMs = nowMs
+    const databases = { source, target, throttle: () => copy.throttle(true) }
+    await this.#syncMarkers({ ...databases, tables })
     if (!tables.includes('holdfast_outbox')) return
     const wait = () => sleep(timers, 10, { signal }).then(() => clock.monotonicMs() < untilMs)
-    await handOverOutbox({ source, target, wait, throttle }, outbox)
+    await handOverOutbox({ ...databases, wait }, this.#outbox)
+  }
+
+  async #syncMarkers(copy: Omit<MarkerCopy, 'sinceMs' | 'responseLeadMs'>): Promise<void> {
+    const { source, target, tables } = copy
+    const isFullCopy = String(tables) !== String(this.#syncedTables)
+    if (isFullCopy) await createMissing(source, this.#context.appShard(target.name), tables)
+    const nowMs = Math.floor(this.#context.node.runtime.clock.wallMs())
+    if (isFullCopy && tables.includes('holdfast_answer'))
+      this.#responseLeadMs = await responseLeadMs(source, nowMs)
+    const oldestMs = await this.#takeOldestTime(source)
+    const sinceMs = isFullCopy ? undefined : oldestMs - slackMs
+    await copyMarkers({ ...copy, sinceMs, responseLeadMs: this.#responseLeadMs })
+    this.#syncedTables = tables
+    this.#syncedAtMs = nowMs
+  }
+
+  /** The start of the last copy, or of an older transaction that has committed since. */
+  async #takeOldestTime(source: Shard): Promise<number> {
+    let oldestMs = this.#syncedAtMs
+    for (;;) {
+      const times = await source.write(takeTimes(source, this.#buckets))
+      oldestMs = Math.min(oldestMs, ...times)
+      if (times.length < timesMax) return oldestMs
+    }
   }
 }

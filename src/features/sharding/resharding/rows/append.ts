@@ -1,10 +1,11 @@
 /**
  * The first copy of a chunk of a large key, into a range in which the target has no rows.
  */
+
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import { readBroadcastMark, requireBroadcastMark } from '../../broadcast/moving.ts'
 import type { Steps } from '../../database/shard.ts'
-import { query } from '../schema/engine.ts'
+import { query } from '../../database/shard.ts'
 import { shardedName } from '../schema/schema.ts'
 import { type CopyContext, changedByTargetError } from './copy.ts'
 import { countOrphans, requireParentRows } from './references.ts'
@@ -35,12 +36,17 @@ function* readArray({ target, tables }: CopyContext, chunk: Selection): Steps<Ch
   }
 }
 
+function* readList({ source }: CopyContext, chunk: Selection): Steps<ChunkRows['insert']> {
+  const { dialect } = source.shard
+  const tuples = yield* readTuples(dialect, chunk)
+  return () => insertTuples(dialect, chunk, tuples)
+}
+
 export function* readChunkRows(copy: CopyContext, chunk: Selection): Steps<ChunkRows> {
   const { source } = copy
-  const { dialect } = source.shard
-  const tuples = dialect.name === 'postgres' ? undefined : yield* readTuples(dialect, chunk)
+  const readRows = source.shard.dialect.name === 'postgres' ? readArray : readList
   return {
-    insert: tuples ? () => insertTuples(dialect, chunk, tuples) : yield* readArray(copy, chunk),
+    insert: yield* readRows(copy, chunk),
     sums: yield* tally(source, copy, [chunk]),
     orphans: yield* countOrphans(source, copy, [chunk]),
     broadcastMark: yield* readBroadcastMark(copy.source.shard, copy.reach),

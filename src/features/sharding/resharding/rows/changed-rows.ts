@@ -1,17 +1,30 @@
 /**
  * Copies single rows: the target gets the state that they have in the source now, so the order of their changes does not matter.
+ * One copy is a snapshot of the source (`readSource`) and a transaction in the target (`writeTarget`).
  *
- * A cascade changes rows without an event: on MySQL, where it runs no triggers, and in a broadcast, which each database cascades
- * by itself. So the rows that refer to a removed row are copied with it. Where the target enforces foreign keys, this also makes
- * the deletion safe, and the parents of each row come along because the target may lack them.
+ * Foreign keys add rows to a copy:
+ *
+ * - **Children.** A cascade changes rows without an event: on MySQL, where it runs no triggers, and in a broadcast, which each
+ *   database cascades by itself. So the rows that refer to a removed row are copied with it.
+ * - **Parents.** Where the target enforces foreign keys, it may lack the parent of a row, so that comes along.
+ *
+ * Where foreign keys are enforced, a deletion in the target cascades too. So a row that others can refer to is deleted only if
+ * its children are in the copy, and is otherwise updated in place.
  */
+
 import { outcomeOf } from '../../../../core/errors/errors.ts'
 import { readBroadcastMark, requireBroadcastMark } from '../../broadcast/moving.ts'
 import type { Steps } from '../../database/shard.ts'
 import { shardedName } from '../schema/schema.ts'
-import { type CopyContext, changedByTargetError, isMissingParent, read, write } from './copy.ts'
+import {
+  type CopyContext,
+  changedByTargetError,
+  isMissingParent,
+  read,
+  readBoth,
+  write,
+} from './copy.ts'
 import { countOrphans, requireParentRows } from './references.ts'
-import { deleteSql, runTogether } from './row-delete.ts'
 import {
   isReferenced,
   listRows,
@@ -23,13 +36,15 @@ import {
   setRowsMax,
   TooManyRowsError,
 } from './row-sets.ts'
-import { insertSql, type Selection } from './row-sql.ts'
+import { deleteSql, insertSql, type Selection } from './row-sql.ts'
 import {
+  type Checksum,
   checksumOfEach,
   insertTuples,
   isSameChecksum,
   measure,
   readTuplesOfEach,
+  runTogether,
 } from './row-steps.ts'
 import { type Totals, tally, updateTotals } from './row-totals.ts'
 
@@ -38,168 +53,227 @@ export interface ChangedRow extends RowRef {
   readonly change: 'inserted' | 'updated' | 'removed'
 }
 
+export const asRemoved = (row: RowRef): ChangedRow => ({ ...row, change: 'removed' })
+
+/** The rows of one copy, by `nameOf`. It grows while the children of removed rows are found. */
 interface RowSet {
   readonly rows: Map<string, ChangedRow>
-  /** The names of the removed rows whose children are in `rows`. */
-  readonly expanded: Set<string>
-  /** How many generations of parents are copied too. */
-  readonly depth: number
+  /** The removed rows whose children are in `rows`. */
+  readonly withChildren: Set<string>
 }
 
-/** A parent that is new itself may have a new parent. Few copies need more than one generation. */
-const depths = [1, 4, 64]
+/** The rows of a `RowSet` and their parents, in one snapshot of the source. */
+interface Snapshot {
+  readonly keys: readonly string[]
+  /** The names of those changed rows that the source has. */
+  readonly existing: ReadonlySet<string>
+  /** Deleting these could cascade into rows that are not copied. */
+  readonly upserted: readonly RowRef[]
+  /** These are deleted, and inserted again if the source has them. */
+  readonly replaced: readonly RowRef[]
+  /** One for each table, parents first. `tuples` and `checksums` have the same order. */
+  readonly selections: readonly Selection[]
+  readonly tuples: readonly (readonly string[])[]
+  readonly checksums: readonly Checksum[]
+  readonly orphans: ReadonlyMap<string, number>
+  readonly broadcastMark: number | undefined
+}
+
+type WriteResult =
+  | { readonly status: 'written'; readonly totals: Totals }
+  /** Nothing was written. These rows must count as removed, which adds their children to the copy. */
+  | { readonly status: 'incomplete'; readonly removed: readonly RowRef[] }
+
+/** How many generations of parents each attempt copies. A new parent may have a new parent itself, but few do. */
+const parentGenerations = [1, 4, 64]
+/** The size limit of one copy, in pages. A single row may be larger. */
 const pagesMax = 3
 
 /** @returns the totals of their keys. @throws an `invalid` error if these rows cannot be copied on their own. */
 export async function copyRows(copy: CopyContext, changes: readonly ChangedRow[]): Promise<Totals> {
-  const attempt = (rows: readonly ChangedRow[], depth: number): Promise<Totals> =>
-    copySet(copy, {
-      rows: new Map(rows.map((row) => [nameOf(row), row])),
-      expanded: new Set(),
-      depth,
-    })
   const { shard, schema } = copy.target
-  if (shard.dialect.name !== 'postgres' || schema.isReplica) return attempt(changes, 0)
-  for (const depth of depths) {
+  const checksEachStatement = shard.dialect.name === 'postgres' && !schema.isReplica
+  if (!checksEachStatement) return copyWithRelatives(copy, changes, 0)
+
+  for (const generations of parentGenerations) {
     try {
-      return await attempt(changes, depth)
+      return await copyWithRelatives(copy, changes, generations)
     } catch (error) {
       if (outcomeOf(error) !== 'invalid') throw error
       if (!isMissingParent(error)) break
     }
   }
-  // An update in place fails if two rows swap a unique value, or if the role may not update.
-  return attempt(
-    changes.map((row) => ({ ...row, change: 'removed' })),
-    0,
-  )
+  // An update in place fails if two rows swap a unique value, or if the role may not update. Removed rows are deleted first.
+  return copyWithRelatives(copy, changes.map(asRemoved), 0)
 }
 
-async function copySet(copy: CopyContext, set: RowSet): Promise<Totals> {
-  let removed = [...set.rows.values()].filter(({ change }) => change === 'removed')
+async function copyWithRelatives(
+  copy: CopyContext,
+  changes: readonly ChangedRow[],
+  generations: number,
+): Promise<Totals> {
+  const set: RowSet = {
+    rows: new Map(changes.map((row) => [nameOf(row), row])),
+    withChildren: new Set(),
+  }
+  let removed: readonly RowRef[] = changes.filter(({ change }) => change === 'removed')
+  // This ends, because each round adds rows to `withChildren`, and the size of the set is limited.
   for (;;) {
-    await addChildren(copy, set, removed)
-    const page = await read(copy.source, readRows(copy, set))
-    const updated = new Set(page.kept.map(({ table }) => table))
+    await addDescendants(copy, set, removed)
+    const snapshot = await read(copy.source, readSource(copy, set, generations))
+    const updatedTables = [...new Set(snapshot.upserted.map(({ table }) => table))]
     const result = await write(
       copy.target,
-      (isEnforced) => replaceRows(copy, set, page, isEnforced),
-      [...updated],
+      (isEnforced) => writeTarget(copy, set, snapshot, isEnforced),
+      updatedTables,
     )
-    if (result.totals) {
-      copy.onCopied(page.tuples.flat().length, page.keys.at(-1))
+    if (result.status === 'written') {
+      copy.onCopied(snapshot.tuples.flat().length, snapshot.keys.at(-1))
       return result.totals
     }
     removed = result.removed
   }
 }
 
-async function addChildren(
+/** Marks these rows as removed, and with them all that refer to them, directly or not. */
+async function addDescendants(
   copy: CopyContext,
   set: RowSet,
   removed: readonly RowRef[],
 ): Promise<void> {
-  for (let parents = removed; ; await copy.throttle(false)) {
-    for (const row of parents) {
-      set.rows.set(nameOf(row), { ...row, change: 'removed' })
-      set.expanded.add(nameOf(row))
+  let generation = removed
+  for (;;) {
+    for (const row of generation) {
+      set.rows.set(nameOf(row), asRemoved(row))
+      set.withChildren.add(nameOf(row))
     }
     if (set.rows.size > setRowsMax)
       throw new TooManyRowsError('too many rows refer to a removed one')
-    const children = selectChildren(copy, parents)
+    const children = selectChildren(copy, generation)
     if (children.length === 0) return
-    const found = await Promise.all(
-      [copy.source, copy.target].map((side) => read(side, listRows(copy, children))),
-    )
-    parents = found.flat().filter((row) => !set.expanded.has(nameOf(row)))
+    // Only the target still has the children that a cascade has deleted, and only the source has the new ones.
+    const found = await readBoth(copy, () => listRows(copy, children))
+    generation = found.flat().filter((row) => !set.withChildren.has(nameOf(row)))
+    await copy.throttle(false)
   }
 }
 
-function* readRows(copy: CopyContext, { rows, expanded, depth }: RowSet) {
-  const { dialect } = copy.source.shard
-  const all = new Map<string, RowRef>(rows)
-  const changed = selectRows(copy, all.values())
-  const present = yield* listRows(copy, changed)
-  if (present.length > 1 && (yield* measure(dialect, changed)) > pagesMax)
-    throw new TooManyRowsError('the changed rows are too large')
-  const keys = new Set([...rows.values()].map(({ key }) => key))
-  let children = present
-  for (let level = 0; level < depth && children.length > 0; level++) {
-    const parents = yield* listRows(copy, selectParents(copy, children))
-    children = parents.filter((row) => keys.has(row.key) && !all.has(nameOf(row)))
-    for (const row of children) all.set(nameOf(row), row)
-    if (all.size > setRowsMax) throw new TooManyRowsError('the changed rows have too many parents')
+function* readSource(copy: CopyContext, set: RowSet, generations: number): Steps<Snapshot> {
+  const { shard } = copy.source
+  const changed = selectRows(copy, set.rows.values())
+  const existing = yield* listRows(copy, changed)
+  if (existing.length > 1) {
+    const pages = yield* measure(shard.dialect, changed)
+    if (pages > pagesMax) throw new TooManyRowsError('the changed rows are too large')
   }
-  const isKept = (row: RowRef): boolean =>
-    isReferenced(copy, row.table) && !expanded.has(nameOf(row))
-  const selections = all.size > rows.size ? selectRows(copy, all.values()) : changed
+
+  const rows = yield* withAncestors(copy, set, existing, generations)
+  const selections = rows.length > set.rows.size ? selectRows(copy, rows) : changed
+  const mayBeDeleted = (row: RowRef): boolean =>
+    !isReferenced(copy, row.table) || set.withChildren.has(nameOf(row))
   return {
-    keys: [...keys],
-    present: new Set(present.map(nameOf)),
-    /** Deleting these could cascade into rows that stay. */
-    kept: [...all.values()].filter(isKept),
-    replaced: [...all.values()].filter((row) => !isKept(row)),
+    keys: [...keysOf(set)],
+    existing: new Set(existing.map(nameOf)),
+    upserted: rows.filter((row) => !mayBeDeleted(row)),
+    replaced: rows.filter(mayBeDeleted),
     selections,
-    tuples: yield* readTuplesOfEach(dialect, selections),
-    sums: yield* checksumOfEach(dialect, selections),
+    tuples: yield* readTuplesOfEach(shard.dialect, selections),
+    checksums: yield* checksumOfEach(shard.dialect, selections),
     orphans: yield* countOrphans(copy.source, copy, selections),
-    broadcastMark: yield* readBroadcastMark(copy.source.shard, copy.reach),
+    broadcastMark: yield* readBroadcastMark(shard, copy.reach),
   }
 }
 
-type Page = ReturnType<typeof readRows> extends Steps<infer Result> ? Result : never
+const keysOf = ({ rows }: RowSet): Set<string> => new Set([...rows.values()].map(({ key }) => key))
 
-/** Writes nothing, and returns the rows that turn out to be removed, if the set lacks their children. */
-function* replaceRows(
+/** Returns the rows of the set, and so many generations of the parents of those that exist. */
+function* withAncestors(
   copy: CopyContext,
   set: RowSet,
-  page: Page,
-  isEnforced: boolean,
-): Steps<{ readonly totals?: Totals; readonly removed: ChangedRow[] }> {
-  const { target } = copy
-  const { dialect } = target.shard
-  const { selections, tuples } = page
-  yield* requireBroadcastMark(target.shard, copy.reach, page.broadcastMark)
-  const atTarget = new Set((yield* listRows(copy, selections)).map(nameOf))
-  const removed = page.kept.flatMap((kept) => {
-    const name = nameOf(kept)
-    const row = set.rows.get(name)
-    const isAsExpected =
-      page.present.has(name) && atTarget.has(name) === (row?.change === 'updated')
-    return row && !isAsExpected ? row : []
-  })
-  if (removed.length > 0) return { removed }
-  const before = yield* tally(target, copy, selections)
-  if (isEnforced) yield* writeEnforced(copy, page)
-  else {
-    yield* runTogether(target.shard, selections.map(deleteSql))
-    for (const [at, selection] of selections.entries())
-      yield* insertTuples(dialect, selection, tuples[at] ?? [])
+  existing: readonly RowRef[],
+  generations: number,
+): Steps<RowRef[]> {
+  const keys = keysOf(set)
+  const all = new Map<string, RowRef>(set.rows)
+  let generation = existing
+  for (let count = 0; count < generations && generation.length > 0; count++) {
+    const parents = yield* listRows(copy, selectParents(copy, generation))
+    // A parent under another shard key may not be moving at all.
+    generation = parents.filter((row) => keys.has(row.key) && !all.has(nameOf(row)))
+    for (const row of generation) all.set(nameOf(row), row)
+    if (all.size > setRowsMax) throw new TooManyRowsError('the changed rows have too many parents')
   }
-  const sums = yield* checksumOfEach(dialect, selections)
-  const differing = selections.find((_, at) => !isSameChecksum(sums[at], page.sums[at]))
-  if (differing) throw changedByTargetError(copy, shardedName(copy.tables, differing.table) ?? '')
-  yield* requireParentRows(target, copy, selections, page.orphans)
-  const after = yield* tally(target, copy, selections)
-  return { totals: yield* updateTotals(target.shard, page.keys, after, before), removed }
+  return [...all.values()]
 }
 
-function* writeEnforced(
+/** Commits only if the target then has the checksums of the source. */
+function* writeTarget(
   copy: CopyContext,
-  { selections, tuples, kept, replaced }: Page,
-): Steps<void> {
+  set: RowSet,
+  snapshot: Snapshot,
+  isEnforced: boolean,
+): Steps<WriteResult> {
+  const { target } = copy
+  const { selections } = snapshot
+  yield* requireBroadcastMark(target.shard, copy.reach, snapshot.broadcastMark)
+  const removed = yield* findRemoved(copy, set, snapshot)
+  if (removed.length > 0) return { status: 'incomplete', removed }
+
+  const before = yield* tally(target, copy, selections)
+  if (isEnforced) yield* upsertOrReplace(copy, snapshot)
+  else yield* replaceAll(copy, snapshot)
+
+  const checksums = yield* checksumOfEach(target.shard.dialect, selections)
+  const differing = selections.find(
+    (_, at) => !isSameChecksum(checksums[at], snapshot.checksums[at]),
+  )
+  if (differing) throw changedByTargetError(copy, shardedName(copy.tables, differing.table) ?? '')
+  yield* requireParentRows(target, copy, selections, snapshot.orphans)
+
+  const after = yield* tally(target, copy, selections)
+  const totals = yield* updateTotals(target.shard, snapshot.keys, after, before)
+  return { status: 'written', totals }
+}
+
+/**
+ * Returns the referenced rows that are not where their events say. Such a row has been deleted, perhaps to be inserted again, by
+ * a change that is not among these. That may have cascaded.
+ */
+function* findRemoved(copy: CopyContext, set: RowSet, snapshot: Snapshot): Steps<RowRef[]> {
+  const inTarget = new Set((yield* listRows(copy, snapshot.selections)).map(nameOf))
+  return snapshot.upserted.filter((row) => {
+    const name = nameOf(row)
+    const change = set.rows.get(name)?.change
+    const isOnlyParent = change === undefined
+    if (isOnlyParent) return false
+    if (!snapshot.existing.has(name)) return true
+    return change === 'updated' ? !inTarget.has(name) : inTarget.has(name)
+  })
+}
+
+/** With foreign keys switched off, no deletion cascades. */
+function* replaceAll({ target }: CopyContext, { selections, tuples }: Snapshot): Steps<void> {
+  yield* runTogether(target.shard, selections.map(deleteSql))
+  for (const [at, selection] of selections.entries())
+    yield* insertTuples(target.shard.dialect, selection, tuples[at] ?? [])
+}
+
+function* upsertOrReplace(copy: CopyContext, snapshot: Snapshot): Steps<void> {
   const { shard } = copy.target
-  yield* runTogether(shard, selectRows(copy, replaced).map(deleteSql).reverse())
-  const updated = new Set(kept.map(({ table }) => shard.dialect.quote(table)))
-  const inserts = selections.flatMap((selection, at) => {
-    const texts = (tuples[at] ?? []).map(({ text }) => text)
-    const onConflict = updated.has(selection.table) ? orUpdateSql(copy, selection) : ''
-    return texts.length > 0 ? insertSql(shard.dialect, selection, texts) + onConflict : []
+  const childrenFirst = selectRows(copy, snapshot.replaced).reverse()
+  yield* runTogether(shard, childrenFirst.map(deleteSql))
+
+  const upsertedTables = new Set(snapshot.upserted.map(({ table }) => shard.dialect.quote(table)))
+  const inserts = snapshot.selections.flatMap((selection, at) => {
+    const onConflict = upsertedTables.has(selection.table) ? onConflictSql(copy, selection) : ''
+    const tuples = snapshot.tuples[at] ?? []
+    if (tuples.length === 0) return []
+    return insertSql(shard.dialect, selection, tuples) + onConflict
   })
   yield* runTogether(shard, inserts)
 }
 
-function orUpdateSql({ target, tables }: CopyContext, { table, fields }: Selection): string {
+function onConflictSql({ target, tables }: CopyContext, { table, fields }: Selection): string {
   const { quote } = target.shard.dialect
   const primaryKey = target.schema.primaryKeys.get(shardedName(tables, table) ?? '')
   if (primaryKey === undefined) throw new TooManyRowsError(`${table} has no primary key`)

@@ -1,14 +1,16 @@
 /**
  * One copy between two databases, and the transactions that it runs in them.
  */
+
 import { CorruptDataError, isHoldfastError, outcomeOf } from '../../../../core/errors/errors.ts'
 import type { BroadcastReach } from '../../broadcast/moving.ts'
 import type { QueryResult, Statement } from '../../database/dialects.ts'
+import { logKeys } from '../../database/ownership.ts'
 import { isContention, type Shard, type Steps } from '../../database/shard.ts'
 import type { IdColumns } from '../../row-log/row-ids.ts'
 import { engines, type Side } from '../schema/schema.ts'
 import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
-import { growWrites, shrinkWrites } from './write-size.ts'
+import { chunkRowsMax, pageRowsMax } from './row-steps.ts'
 
 export interface CopyContext extends Layout {
   readonly source: Side
@@ -24,8 +26,22 @@ export interface CopyContext extends Layout {
   /** How many keys the next page takes. It adapts to their size. */
   readonly page: { keys: number }
   onCopied(rows: number, key: string | undefined): void
-  /** Called between the chunks of a large key. It throws if the write pause has lasted too long. */
-  throttle(hasWritten: boolean): Promise<void>
+  readonly throttle: Throttle
+}
+
+/** Call it between pages or chunks. It lets the databases rest, and throws if the write pause has lasted too long. */
+export type Throttle = (hasWritten: boolean) => Promise<void>
+
+/** @param page writes one page, and returns whether that was the last. */
+export async function repeatThrottled(
+  throttle: Throttle,
+  page: () => Promise<boolean>,
+): Promise<void> {
+  for (;;) {
+    const isLast = await page()
+    if (isLast) return
+    await throttle(true)
+  }
 }
 
 export const pageKeysMax = 200
@@ -33,6 +49,13 @@ const attemptsMax = 20
 
 export const read = <Result>({ shard }: Side, steps: Steps<Result>): Promise<Result> =>
   shard.read(engines[shard.dialect.name].reading(steps))
+
+/** Reads from both at once, so their snapshots are unrelated. */
+export const readBoth = <Result>(
+  { source, target }: CopyContext,
+  steps: (side: Side) => Steps<Result>,
+): Promise<[source: Result, target: Result]> =>
+  Promise.all([read(source, steps(source)), read(target, steps(target))])
 
 /** Returns a shard whose single statements fail if row-level security would hide rows from them. */
 export function withAllRowsVisible(side: Side): Shard {
@@ -46,6 +69,34 @@ export function withAllRowsVisible(side: Side): Shard {
 /** Whether Postgres has refused a write for a foreign key. */
 export const isMissingParent = (error: unknown): boolean =>
   isHoldfastError(error) && Object(error.cause).code === '23503'
+
+const writeRowsMin = 50
+
+/** By database, because each attempt of the mover has its own shards. */
+const writeSizes = new WeakMap<Shard['database'], number>()
+
+/**
+ * How many rows the mover inserts or deletes in one transaction. A fixed number that a slow database cannot write within
+ * `timeoutMs` would fail in every attempt, so it shrinks after a failure and grows with each success.
+ */
+export const writeSizeOf = ({ database }: Shard): number => writeSizes.get(database) ?? pageRowsMax
+
+function growWrites(shard: Shard): void {
+  writeSizes.set(shard.database, Math.min(chunkRowsMax, Math.ceil(1.1 * writeSizeOf(shard))))
+}
+
+function shrinkWrites(shard: Shard): void {
+  writeSizes.set(shard.database, Math.max(writeRowsMin, Math.floor(writeSizeOf(shard) / 4)))
+}
+
+/** A statement that timed out is none, because the same rows would time out again. */
+function isLockConflict(error: unknown): boolean {
+  const cause = isHoldfastError(error) ? error.cause : undefined
+  const { code, errno } = (cause ?? {}) as { code?: string; errno?: number }
+  const isLockTimeout = code === '55P03'
+  const isStatementTimeout = code === '57014' || errno === 1969 || errno === 3024
+  return isLockTimeout || (isContention(cause) && !isStatementTimeout)
+}
 
 /**
  * Retries a transaction that lost a lock conflict. After the last attempt, the controller reports the error.
@@ -63,17 +114,17 @@ export async function write<Result>(
       growWrites(shard)
       return result
     } catch (error) {
-      const cause = isHoldfastError(error) ? error.cause : undefined
-      const { code, errno } = (cause ?? {}) as { code?: string; errno?: number }
-      // The same rows would time out again.
-      const isTimeout = code === '57014' || errno === 1969 || errno === 3024
-      const isConflict = code === '55P03' || (isContention(cause) && !isTimeout)
-      const mayRepeat = shard.dialect.name !== 'sqlite' && isConflict
-      if (!mayRepeat && outcomeOf(error) !== 'invalid') shrinkWrites(shard)
-      if (!mayRepeat || attempt === attemptsMax) throw error
+      const mayRetry = shard.dialect.name !== 'sqlite' && isLockConflict(error)
+      if (mayRetry && attempt < attemptsMax) continue
+      if (!mayRetry && outcomeOf(error) !== 'invalid') shrinkWrites(shard)
+      throw error
     }
   }
 }
+
+/** Has these keys copied whole, by an entry in the source's change log. */
+export const logWholeKeys = (copy: CopyContext, keys: readonly string[]): Statement =>
+  logKeys(copy.source.shard, 'change', new Map(keys.map((key) => [key, copy.bucketOfKey(key)])))
 
 /** The rows of these keys. It is valid in every shard, whatever the order of its columns. */
 export function selectKeys(

@@ -6,27 +6,32 @@
 
 import { outcomeOf } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
+import { type Field, tupleSql } from '../../database/literals.ts'
 import type { Steps } from '../../database/shard.ts'
+import { query, statements } from '../../database/shard.ts'
 import { idSql } from '../../row-log/row-ids.ts'
-import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 import { appendChunk, type ChunkRows, hasRows, readChunkRows } from './append.ts'
 import { type ChangedRow, copyRows } from './changed-rows.ts'
-import { chooseCursor, walkChunks } from './chunks.ts'
+import { chooseCursor, Walk, walkChunks } from './chunks.ts'
 import {
   type CopyContext,
   changedByTargetError,
   isMissingParent,
   read,
+  readBoth,
+  repeatThrottled,
   selectKeys,
   write,
+  writeSizeOf,
 } from './copy.ts'
 import { countOrphans, requireParentRows } from './references.ts'
-import { deleteKeys, readRowIdColumns } from './row-delete.ts'
+import { deleteCopies, readRowIdColumns } from './row-delete.ts'
 import { copyLoggedRows, selectLoggedRows } from './row-events.ts'
 import { isReferenced, selectRows, TooManyRowsError } from './row-sets.ts'
-import { type Field, type Selection, tupleSql } from './row-sql.ts'
+import type { Selection } from './row-sql.ts'
 import {
+  addChecksums,
   type Checksum,
   checksum,
   checksumOfEach,
@@ -35,18 +40,16 @@ import {
   insertTuples,
   isSameChecksum,
   measure,
-  nextChunk,
   noRows,
   pageRowsMax,
   readTuples,
-  startWalk,
 } from './row-steps.ts'
-import { countRows, forgetTotals, saveTotals } from './row-totals.ts'
-import { writeSizeOf } from './write-size.ts'
+import { countRows, forgetTotals } from './row-totals.ts'
 
 /** `drop` only deletes the rows that the source does not have. */
 type Mode = 'drop' | 'copy'
 
+/** One pass over the rows that the key has in one table. */
 interface Pass {
   readonly copy: CopyContext
   readonly key: string
@@ -55,14 +58,21 @@ interface Pass {
   readonly whole: Selection
 }
 
-/** A chunk of the source, with its rows if the target is expected to have none of them. */
-interface Chunk {
+/** A chunk of the source that the target is expected to lack. */
+interface NewChunk {
   readonly selection: Selection
-  readonly rows?: ChunkRows
-  readonly fingerprint?: string
-  /** The rows that the fingerprint leaves out, because the log names them. */
-  readonly logged?: Selection | undefined
+  readonly rows: ChunkRows
 }
+
+/** A chunk of the source that the target is expected to have. */
+interface KnownChunk {
+  readonly selection: Selection
+  readonly fingerprint: string
+  /** The rows that the fingerprint leaves out, because the log names them. */
+  readonly logged: Selection | undefined
+}
+
+type Chunk = NewChunk | KnownChunk
 
 /** A text that is the same on both sides if their rows are. On SQLite the rows themselves cost less than their hashes. */
 function* fingerprint(
@@ -78,7 +88,9 @@ function* fingerprint(
     return `${all.count - left.count},${all.sum - left.sum}`
   }
   const columns = cursor.map(({ name }) => dialect.quote(name))
-  if ((yield* measure(dialect, [chunk], chunkRowsMax)) > 2) return `too much to compare in ${name}`
+  const pages = yield* measure(dialect, [chunk], chunkRowsMax)
+  // With the name of the database, it equals no fingerprint of the other one.
+  if (pages > 2) return `too much to compare in ${name}`
   const [row] =
     yield* query(`SELECT length(CAST(joined AS BLOB)) AS bytes, joined FROM (SELECT group_concat(tuple, ';') AS joined
     FROM (SELECT ${tupleSql(dialect, chunk.fields)} AS tuple FROM ${chunk.table} WHERE ${chunk.where} ORDER BY ${columns} LIMIT -1))`)
@@ -95,9 +107,10 @@ async function deleteAtTarget({ copy, table, key }: Pass, selection: Selection):
     yield forgetTotals(target.shard, [key])
     const id = yield* readRowIdColumns(target, table)
     const size = writeSizeOf(target.shard)
-    return (yield* deletePage(target.shard.dialect, selection, id, size)) < size
+    const deleted = yield* deletePage(target.shard.dialect, selection, id, size)
+    return deleted < size
   }
-  while (!(await write(target, page))) await copy.throttle(true)
+  await repeatThrottled(copy.throttle, () => write(target, page))
 }
 
 /** Copies the rows that differ. @returns whether there were any. */
@@ -122,7 +135,9 @@ async function repairChunk(
   let hasDiffered = false
   // The chunk may have outgrown a page since its bounds were chosen.
   await walkChunks(source, whole, cursor, readSource, async ({ chunk, expected }) => {
-    const isOversized = (await read(target, measure(dialect, [chunk]))) > 2 && expected.size !== 1
+    // The target may have far more rows in this range than this process should hold.
+    const targetPages = await read(target, measure(dialect, [chunk]))
+    const isOversized = targetPages > 2 && expected.size !== 1
     if (isOversized) await deleteAtTarget(pass, chunk)
     const present = await read(target, readById(chunk))
     const changes: ChangedRow[] = []
@@ -149,9 +164,12 @@ async function append(pass: Pass, chunk: Selection, rows: ChunkRows): Promise<bo
   const insert = () => write(copy.target, () => appendChunk(copy, key, chunk, rows))
   try {
     const isAppended = await insert().catch(async (error: unknown) => {
+      if (!isMissingParent(error)) throw error
+      // The parent may have been inserted since the pass over its table.
       const tables = order.slice(0, order.indexOf(table))
-      if (isMissingParent(error) && (await copyLoggedRows(copy, { key, tables }))) return insert()
-      throw error
+      const hasCopiedEvents = await copyLoggedRows(copy, { key, tables })
+      if (!hasCopiedEvents) throw error
+      return insert()
     })
     if (isAppended) copy.onCopied(rows.sums.get(key)?.count ?? 0, key)
     return isAppended
@@ -161,70 +179,107 @@ async function append(pass: Pass, chunk: Selection, rows: ChunkRows): Promise<bo
   }
 }
 
-/** Reads each chunk from the source while the target works on the one before. @returns whether the table differed. */
-async function passByCursor(pass: Pass, cursor: readonly Field[]): Promise<boolean> {
-  const { copy, mode, key, table, whole } = pass
-  const { source, target } = copy
-  const { order } = target.schema
-  const walk = startWalk(whole, cursor, chunkRowsMax)
-  const isEmpty = async (selection: Selection): Promise<boolean> =>
-    mode === 'copy' && !(await read(target, hasRows(selection)))
-  let isAppending = await isEmpty(whole)
-  let hasDiffered = false
+/** A pass over a table with a primary key. It reads each chunk from the source while the target works on the one before. */
+class CursorPass {
+  readonly #pass: Pass
+  readonly #cursor: readonly Field[]
+  readonly #walk: Walk
+  /** Whether the target lacked the last chunk, and so probably lacks the next. */
+  #isAppending = false
+  #hasDiffered = false
 
-  function* readChunk(selection: Selection): Steps<Chunk> {
-    if (isAppending) return { selection, rows: yield* readChunkRows(copy, selection) }
+  constructor(pass: Pass, cursor: readonly Field[]) {
+    this.#pass = pass
+    this.#cursor = cursor
+    this.#walk = new Walk(pass.copy.source.shard.dialect, pass.whole, cursor, chunkRowsMax)
+  }
+
+  /** @returns whether the table differed. */
+  async run(): Promise<boolean> {
+    const { copy, whole } = this.#pass
+    this.#isAppending = await this.#canAppend(whole)
+    let chunk = await this.#readNext()
+    while (chunk !== undefined) {
+      const [next, isReadAheadValid] = await both(this.#readNext(), this.#transfer(chunk))
+      await copy.throttle('rows' in chunk || !isReadAheadValid)
+      const isOutdated = next !== undefined && 'rows' in next && !isReadAheadValid
+      chunk = isOutdated ? await read(copy.source, this.#readChunk(next.selection)) : next
+    }
+    return this.#hasDiffered
+  }
+
+  async #canAppend(selection: Selection): Promise<boolean> {
+    const { copy, mode } = this.#pass
+    return mode === 'copy' && !(await read(copy.target, hasRows(selection)))
+  }
+
+  async #readNext(): Promise<Chunk | undefined> {
+    if (this.#walk.isDone) return undefined
+    return read(this.#pass.copy.source, this.#advance())
+  }
+
+  *#advance(): Steps<Chunk> {
+    const walk = this.#walk
+    walk.rows = Math.min(walk.rows, writeSizeOf(this.#pass.copy.target.shard))
+    const selection = yield* walk.next()
+    return yield* this.#readChunk(selection)
+  }
+
+  *#readChunk(selection: Selection): Steps<Chunk> {
+    const { copy, mode, key, table } = this.#pass
+    if (this.#isAppending) return { selection, rows: yield* readChunkRows(copy, selection) }
     // Every chunk of a busy key would differ in these rows.
-    const skipsLogged = mode === 'copy' && source.shard.dialect.name !== 'sqlite'
+    const skipsLogged = mode === 'copy' && copy.source.shard.dialect.name !== 'sqlite'
     const logged = skipsLogged ? yield* selectLoggedRows(copy, key, table) : undefined
-    return { selection, logged, fingerprint: yield* fingerprint(source, selection, cursor, logged) }
+    const text = yield* fingerprint(copy.source, selection, this.#cursor, logged)
+    return { selection, logged, fingerprint: text }
   }
-  function* readNext(): Steps<Chunk> {
-    walk.rows = Math.min(walk.rows, writeSizeOf(target.shard))
-    return yield* readChunk(yield* nextChunk(source.shard.dialect, walk))
-  }
+
   /** @returns `false` if the target has got newer rows, which a chunk that was read ahead could overwrite. */
-  async function transfer(chunk: Chunk): Promise<boolean> {
-    const { selection, rows, logged, fingerprint: expected } = chunk
-    const atTarget = (except?: Selection) =>
-      read(target, fingerprint(target, selection, cursor, except))
-    if (rows && (await append(pass, selection, rows))) {
-      hasDiffered ||= rows.sums.size > 0
+  #transfer(chunk: Chunk): Promise<boolean> {
+    return 'rows' in chunk ? this.#append(chunk) : this.#compare(chunk)
+  }
+
+  async #append({ selection, rows }: NewChunk): Promise<boolean> {
+    const isAppended = await append(this.#pass, selection, rows)
+    if (isAppended) {
+      if (rows.sums.size > 0) this.#hasDiffered = true
       return true
     }
-    if (!rows && expected === (await atTarget(logged))) return true
-    isAppending = !rows && (await isEmpty(selection))
-    if (isAppending) {
-      await transfer(await read(source, readChunk(selection)))
-      return false
-    }
-    // Most differences are writes that the log names.
-    const tables = order.slice(0, order.indexOf(table) + 1)
-    if (mode === 'copy' && (await copyLoggedRows(copy, { key, tables }))) {
-      const again = [read(source, fingerprint(source, selection, cursor)), atTarget()]
-      if (new Set(await Promise.all(again)).size === 1) return false
-    }
-    if (await repairChunk(pass, cursor, selection)) hasDiffered = true
+    this.#isAppending = false
+    await this.#repair(selection)
     return false
   }
 
-  let chunk: Chunk | undefined = await read(source, readNext())
-  while (chunk !== undefined) {
-    const [next, isCurrent]: [Chunk | undefined, boolean] = await both(
-      walk.isDone ? undefined : read(source, readNext()),
-      transfer(chunk),
-    )
-    await copy.throttle(chunk.rows !== undefined || !isCurrent)
-    chunk = next?.rows && !isCurrent ? await read(source, readChunk(next.selection)) : next
+  async #compare({ selection, logged, fingerprint: expected }: KnownChunk): Promise<boolean> {
+    const { source, target } = this.#pass.copy
+    const actual = await read(target, fingerprint(target, selection, this.#cursor, logged))
+    if (actual === expected) return true
+    this.#isAppending = await this.#canAppend(selection)
+    if (this.#isAppending) await this.#transfer(await read(source, this.#readChunk(selection)))
+    else await this.#repair(selection)
+    return false
   }
-  return hasDiffered
+
+  async #repair(selection: Selection): Promise<void> {
+    const { copy, mode, key, table } = this.#pass
+    const { order } = copy.target.schema
+    // Most differences are writes that the log names.
+    const tables = order.slice(0, order.indexOf(table) + 1)
+    const hasCopiedEvents = mode === 'copy' && (await copyLoggedRows(copy, { key, tables }))
+    if (hasCopiedEvents) {
+      const [expected, actual] = await readBoth(copy, (side) =>
+        fingerprint(side, selection, this.#cursor),
+      )
+      if (actual === expected) return
+    }
+    const hasRepaired = await repairChunk(this.#pass, this.#cursor, selection)
+    if (hasRepaired) this.#hasDiffered = true
+  }
 }
 
 /** Fails only after both have ended, so that no write continues behind the handling of the error. */
-async function both<One, Other>(
-  one: Promise<One> | undefined,
-  other: Promise<Other>,
-): Promise<[One | undefined, Other]> {
+async function both<One, Other>(one: Promise<One>, other: Promise<Other>): Promise<[One, Other]> {
   await Promise.allSettled([one, other])
   return [await one, await other]
 }
@@ -238,8 +293,8 @@ async function checksumOfAll({ copy, whole }: Pass, side: Side): Promise<Checksu
     whole,
     undefined,
     (chunk) => checksum(dialect, chunk),
-    ({ count, sum }) => {
-      total = { count: total.count + count, sum: total.sum + sum }
+    (sum) => {
+      total = addChecksums(total, sum)
       return copy.throttle(false)
     },
   )
@@ -256,16 +311,16 @@ async function passWhole(pass: Pass): Promise<boolean> {
       ...(await Promise.all([checksumOfAll(pass, source), checksumOfAll(pass, target)])),
     )
   if (await isEqual()) return false
-  const sizes = await Promise.all(
-    [source, target].map((side) => read(side, measure(dialect, [whole]))),
-  )
-  if (mode === 'copy' && Math.max(...sizes) <= 1 && copy.idColumns.get(table)?.length === 0) {
+  const pages = await readBoth(copy, () => measure(dialect, [whole]))
+  const hasNoId = copy.idColumns.get(table)?.length === 0
+  if (mode === 'copy' && hasNoId && Math.max(...pages) <= 1) {
+    // The empty id stands for all rows of the key, which one transaction then replaces.
     await copyRows(copy, [{ table, key, id: '', change: 'updated' }])
     return true
   }
   await deleteAtTarget(pass, whole)
   if (mode === 'drop') return true
-  await target.shard.write(saveTotals(target.shard, [key], new Map()))
+  await target.shard.write(statements(forgetTotals(target.shard, [key])))
   await walkChunks(
     source,
     whole,
@@ -278,15 +333,8 @@ async function passWhole(pass: Pass): Promise<boolean> {
     },
   )
   if (!(await isEqual())) throw changedByTargetError(copy, pass.table)
-  await read(
-    target,
-    requireParentRows(
-      target,
-      copy,
-      [whole],
-      await read(source, countOrphans(source, copy, [whole])),
-    ),
-  )
+  const orphans = await read(source, countOrphans(source, copy, [whole]))
+  await read(target, requireParentRows(target, copy, [whole], orphans))
   return true
 }
 
@@ -296,17 +344,12 @@ async function tablesToVisit(copy: CopyContext, key: string): Promise<readonly s
   const { dialect } = source.shard
   const { order } = target.schema
   if (dialect.name === 'sqlite' || order.length === 1) return order
-  const sides = [source, target]
-  const counts = await Promise.all(
-    sides.map((side) => read(side, countRows(side, copy, [key], pageRowsMax + 1))),
-  )
-  const large = counts.flat().flatMap(({ table, count }) => (count > pageRowsMax ? table : []))
-  const small = order.filter((table) => !large.includes(table))
+  const counts = await readBoth(copy, (side) => countRows(side, copy, [key], pageRowsMax + 1))
+  const large = counts.flat().filter(({ count }) => count > pageRowsMax)
+  const small = order.filter((table) => !large.some((one) => one.table === table))
   const selections = small.map((table) => selectKeys(source, copy, table, [key]))
-  const [atSource, atTarget] = await Promise.all(
-    sides.map((side) => read(side, checksumOfEach(dialect, selections))),
-  )
-  const equal = small.filter((_, at) => isSameChecksum(atSource?.[at], atTarget?.[at]))
+  const [atSource, atTarget] = await readBoth(copy, () => checksumOfEach(dialect, selections))
+  const equal = small.filter((_, at) => isSameChecksum(atSource[at], atTarget[at]))
   return order.filter((table) => !equal.includes(table))
 }
 
@@ -320,38 +363,39 @@ async function passOverKey(
   for (const table of await tablesToVisit(copy, key)) {
     const pass = { copy, key, mode, table, whole: selectKeys(copy.source, copy, table, [key]) }
     const cursor = await read(copy.source, chooseCursor(copy.source, copy, table, pass.whole))
-    if (await (cursor ? passByCursor(pass, cursor) : passWhole(pass))) differing = table
+    const hasDiffered = cursor ? await new CursorPass(pass, cursor).run() : await passWhole(pass)
+    if (hasDiffered) differing = table
   }
   return differing
 }
 
 /** @returns a table that differed. @throws an `invalid` error, which may be due to a write during the pass. */
 export async function copyLargeKey(copy: CopyContext, key: string): Promise<string | undefined> {
-  const { target } = copy
-  async function copyUntilEqual(): Promise<string | undefined> {
-    const first = await passOverKey(copy, key, 'copy')
-    // A trigger may have changed a table that was copied before.
-    for (
-      let [round, table] = [0, first];
-      table !== undefined && target.schema.firesTriggers;
-      round++
-    ) {
-      if (round > copy.tables.size) throw changedByTargetError(copy, table)
-      await copy.throttle(true)
-      table = await passOverKey(copy, key, 'copy')
-    }
-    return first
-  }
   try {
-    return await copyUntilEqual()
+    return await copyUntilEqual(copy, key)
   } catch (error) {
     if (outcomeOf(error) !== 'invalid') throw error
-    // An outdated row in a later chunk can hold a unique value that an earlier row has now.
-    await passOverKey(copy, key, 'drop').catch(async (cause: unknown) => {
-      if (!(cause instanceof TooManyRowsError)) throw cause
-      while (!(await write(target, (isEnforced) => deleteKeys(target, copy, [key], isEnforced))))
-        await copy.throttle(true)
-    })
   }
-  return copyUntilEqual()
+  // An outdated row in a later chunk can hold a unique value that an earlier row has now.
+  try {
+    await passOverKey(copy, key, 'drop')
+  } catch (error) {
+    if (!(error instanceof TooManyRowsError)) throw error
+    await deleteCopies(copy, [key])
+  }
+  return copyUntilEqual(copy, key)
+}
+
+/** @returns a table that differed in the first pass. */
+async function copyUntilEqual(copy: CopyContext, key: string): Promise<string | undefined> {
+  const first = await passOverKey(copy, key, 'copy')
+  if (!copy.target.schema.firesTriggers) return first
+  // A trigger may have changed a table that was copied before.
+  let differing = first
+  for (let round = 0; differing !== undefined; round++) {
+    if (round > copy.tables.size) throw changedByTargetError(copy, differing)
+    await copy.throttle(true)
+    differing = await passOverKey(copy, key, 'copy')
+  }
+  return first
 }

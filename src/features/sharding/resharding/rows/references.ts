@@ -1,35 +1,43 @@
 /**
  * The checks of foreign keys that the mover makes itself, because it switches those of the database off.
  */
+
 import { ConfigurationError, UnavailableError } from '../../../../core/errors/errors.ts'
+import type { Tables } from '../../database/catalog.ts'
 import type { Steps } from '../../database/shard.ts'
-import { type ForeignKey, queryEach } from '../schema/engine.ts'
+import { queryEach } from '../../database/shard.ts'
+import type { ForeignKey } from '../schema/engine.ts'
 import { type Side, shardedName, unquote } from '../schema/schema.ts'
 import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
 
-/** A foreign key between sharded tables that does not include the shard key, so it can link rows of two keys. */
-export interface LooseKey extends ForeignKey {
+/** A foreign key between two sharded tables, with their unquoted names. */
+export interface ShardedLink extends ForeignKey {
   readonly childTable: string
   readonly parentTable: string
 }
 
-export function findLooseKeys(
-  { schema }: { readonly schema: Pick<Side['schema'], 'foreignKeys'> },
-  { tables }: Pick<Layout, 'tables'>,
-): LooseKey[] {
-  return schema.foreignKeys.flatMap((key) => {
-    const [childTable, parentTable] = [
-      shardedName(tables, key.child),
-      shardedName(tables, key.parent),
-    ]
-    if (childTable === undefined || parentTable === undefined) return []
-    const follows = (column: string, part: number): boolean =>
-      key.columns.some(
-        (childColumn, at) =>
-          childColumn === column && key.parentColumns[at] === tables.get(parentTable)?.[part],
-      )
-    return tables.get(childTable)?.every(follows) ? [] : [{ ...key, childTable, parentTable }]
+export function findShardedLinks(
+  foreignKeys: readonly ForeignKey[],
+  tables: Tables,
+): ShardedLink[] {
+  return foreignKeys.flatMap((key) => {
+    const childTable = shardedName(tables, key.child)
+    const parentTable = shardedName(tables, key.parent)
+    return childTable && parentTable ? { ...key, childTable, parentTable } : []
   })
+}
+
+/** The foreign keys between sharded tables that do not include the shard key, so they can link rows of two keys. */
+export function findLooseKeys(foreignKeys: readonly ForeignKey[], tables: Tables): ShardedLink[] {
+  function includesShardKey(link: ShardedLink): boolean {
+    const parentKey = tables.get(link.parentTable) ?? []
+    return (tables.get(link.childTable) ?? []).every((keyColumn, part) =>
+      link.columns.some(
+        (column, at) => column === keyColumn && link.parentColumns[at] === parentKey[part],
+      ),
+    )
+  }
+  return findShardedLinks(foreignKeys, tables).filter((link) => !includesShardKey(link))
 }
 
 const joinCondition = ({ shard: { dialect } }: Side, key: ForeignKey, child: string): string =>
@@ -44,7 +52,7 @@ const joinCondition = ({ shard: { dialect } }: Side, key: ForeignKey, child: str
 export function* requireSameKey(
   side: Side,
   layout: Layout,
-  foreignKeys: readonly LooseKey[],
+  foreignKeys: readonly ShardedLink[],
   end: 'referring' | 'referred',
   keys: readonly string[],
 ): Steps<void> {
@@ -57,7 +65,8 @@ export function* requireSameKey(
     return `SELECT 1 AS found FROM ${key.child} referring JOIN ${key.parent} referred ON ${joinCondition(side, key, 'referring')}
     WHERE ${keysCondition(dialect, layout, columns[end], keys)} AND (${columns.referring}) <> (${columns.referred}) LIMIT 1`
   })
-  const key = foreignKeys[(yield* queryEach(selects)).findIndex((rows) => rows.length > 0)]
+  const results = yield* queryEach(selects)
+  const key = foreignKeys.find((_, at) => results[at]?.length)
   if (key === undefined) return
   throw new ConfigurationError(
     `in "${name}", the foreign key ${key.childTable} (${key.columns}) refers to rows of ${key.parentTable} with another shard key; drop that foreign key`,

@@ -7,7 +7,7 @@ import { outcomeOf } from '../../../../core/errors/errors.ts'
 import { readBroadcastMark, requireBroadcastMark } from '../../broadcast/moving.ts'
 import { deleteChanges, logKeys } from '../../database/ownership.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
-import { query, statements } from '../schema/engine.ts'
+import { query, statements } from '../../database/shard.ts'
 import {
   type CopyContext,
   changedByTargetError,
@@ -18,9 +18,9 @@ import {
 } from './copy.ts'
 import { copyLargeKey } from './large-key.ts'
 import { countOrphans, requireParentRows } from './references.ts'
-import { deleteKeys, deleteSql, requireNoCascade, runTogether } from './row-delete.ts'
+import { deleteCopies, requireNoCascade } from './row-delete.ts'
 import { copyLoggedRows, findKeysWithEvents, logKeysWithEvents } from './row-events.ts'
-import { insertSql, type Selection } from './row-sql.ts'
+import { deleteSql, insertSql, type Selection } from './row-sql.ts'
 import {
   type Checksum,
   checksumOfEach,
@@ -29,13 +29,14 @@ import {
   measure,
   noRows,
   readTuplesOfEach,
-  type Tuple,
+  runTogether,
 } from './row-steps.ts'
 import {
   addRows,
   countOf,
   countRows,
   emptyDigest,
+  forgetTotals,
   readTotals,
   requireOnlyCopies,
   saveTotals,
@@ -49,15 +50,18 @@ type Keys = ReadonlyMap<string, number>
 interface TableRows {
   readonly table: string
   readonly selection: Selection
-  readonly tuples: readonly Tuple[]
+  readonly tuples: readonly string[]
   readonly sum: Checksum
 }
 
+/** A page of the change log, with the rows of its keys in the same snapshot. */
 interface Page {
   readonly keys: Keys
   readonly changeIds: readonly unknown[]
-  /** `undefined` if the page has a single key whose rows exceed the page size. */
-  readonly rows: readonly TableRows[] | undefined
+  /** Whether it has a single key whose rows exceed the page size. Then no rows are read. */
+  readonly isLarge: boolean
+  /** Of all tables, parents first. */
+  readonly tables: readonly TableRows[]
   readonly totals: Totals
   readonly orphans: ReadonlyMap<string, number>
   readonly broadcastMark: number | undefined
@@ -75,20 +79,28 @@ export async function copyChanges(
   const { source, target } = copy
   const page = await read(source, readPage(copy, lastId))
   if (page === undefined) return true
-  const { keys, rows } = page
-  if (rows === undefined) return (await copyLarge(copy, keys)) && page.isLast
+  const { keys } = page
+  if (page.isLarge) {
+    const isCopied = await copyLarge(copy, keys)
+    return isCopied && page.isLast
+  }
   const replace = () => write(target, (isEnforced) => replaceRows(copy, page, isEnforced))
   try {
     await replace()
   } catch (error) {
     if (outcomeOf(error) !== 'invalid') throw error
-    // A unique value may have passed between keys. The catch-up drops the events of this page's keys, so it is read again.
-    if (!isRetry && (await copyLoggedRows(copy))) return copyChanges(copy, lastId, true)
-    if (!(await dropOutdated(copy, keys))) throw error
+    // A unique value may have passed between keys, so that an outdated copy of another key still holds it.
+    if (!isRetry) {
+      const hasCopiedEvents = await copyLoggedRows(copy)
+      // That drops the events of this page's keys, so the page is read again.
+      if (hasCopiedEvents) return copyChanges(copy, lastId, true)
+    }
+    const hasDropped = await dropOutdated(copy, keys)
+    if (!hasDropped) throw error
     await replace()
   }
   await source.shard.write(acknowledge(source.shard, page))
-  const count = rows.reduce((sum, { tuples }) => sum + tuples.length, 0)
+  const count = page.tables.reduce((sum, { tuples }) => sum + tuples.length, 0)
   copy.onCopied(count, [...keys.keys()].at(-1))
   return page.isLast
 }
@@ -105,10 +117,11 @@ export function* fitKeysToPage(
   for (;;) {
     const taken = keys.slice(0, page.keys)
     const selections = source.schema.order.map((table) => selectKeys(source, copy, table, taken))
-    const filled = yield* measure(source.shard.dialect, selections)
-    if (filled > 1) page.keys = Math.max(1, Math.floor((0.8 * taken.length) / filled))
-    else if (filled < 0.4) page.keys = Math.min(pageKeysMax, 2 * page.keys)
-    if (filled <= 1 || taken.length === 1) return { keys: taken, isLarge: filled > 1 }
+    const pages = yield* measure(source.shard.dialect, selections)
+    // Aims at 80% of a page.
+    if (pages > 1) page.keys = Math.max(1, Math.floor((0.8 * taken.length) / pages))
+    else if (pages < 0.4) page.keys = Math.min(pageKeysMax, 2 * page.keys)
+    if (pages <= 1 || taken.length === 1) return { keys: taken, isLarge: pages > 1 }
   }
 }
 
@@ -130,7 +143,7 @@ function* readPage(copy: CopyContext, lastId: string | undefined): Steps<Page | 
   const selections = filled.map(select)
   const tuples = yield* readTuplesOfEach(dialect, selections)
   const sums = yield* checksumOfEach(dialect, selections)
-  const rows = target.schema.order.map((table) => {
+  const tables = target.schema.order.map((table) => {
     const at = filled.indexOf(table)
     return { table, selection: select(table), tuples: tuples[at] ?? [], sum: sums[at] ?? noRows }
   })
@@ -142,7 +155,8 @@ function* readPage(copy: CopyContext, lastId: string | undefined): Steps<Page | 
     orphans: yield* countOrphans(source, copy, selections),
     broadcastMark: yield* readBroadcastMark(copy.source.shard, copy.reach),
     changeIds: changes.filter((row) => keys.has(String(row.shard_key))).map(({ id }) => id),
-    rows: taken.isLarge ? undefined : rows,
+    isLarge: taken.isLarge,
+    tables,
     isLast: changes.length < pageChangesMax && keys.size === all.size,
   }
 }
@@ -158,63 +172,62 @@ function* acknowledge(
 }
 
 /** Commits only if the target has the count and checksum of the source in each table. */
-function* replaceRows(
-  copy: CopyContext,
-  { keys, rows: all = [], totals, orphans, broadcastMark }: Page,
-  isEnforced: boolean,
-): Steps<void> {
+function* replaceRows(copy: CopyContext, page: Page, isEnforced: boolean): Steps<void> {
   const { target } = copy
-  const { dialect } = target.shard
-  yield* requireBroadcastMark(target.shard, copy.reach, broadcastMark)
-  const present = yield* countRows(target, copy, [...keys.keys()])
-  yield* requireOnlyCopies(target, copy, [...keys.keys()], present)
-  yield* acknowledge(target.shard, { keys, totals, changeIds: [] })
-  const filled = all.filter(({ tuples }) => tuples.length > 0)
-  const occupied = new Set(present.map(({ table }) => table))
-  const used = all.filter(({ table, tuples }) => tuples.length > 0 || occupied.has(table))
-  function* findDiffering(tables: readonly TableRows[]): Steps<TableRows[]> {
-    const sums = yield* checksumOfEach(
-      dialect,
-      tables.map(({ selection }) => selection),
-    )
-    return tables.filter(({ sum }, at) => !isSameChecksum(sums[at], sum))
-  }
+  const keys = [...page.keys.keys()]
+  yield* requireBroadcastMark(target.shard, copy.reach, page.broadcastMark)
+  const present = yield* countRows(target, copy, keys)
+  yield* requireOnlyCopies(target, copy, keys, present)
+  yield* acknowledge(target.shard, { ...page, changeIds: [] })
+
+  const inTarget = new Set(present.map(({ table }) => table))
+  const inSource = page.tables.filter(({ tuples }) => tuples.length > 0)
+  const inEither = page.tables.filter((one) => inSource.includes(one) || inTarget.has(one.table))
   if (isEnforced) {
-    yield* requireNoCascade(target, copy, [...keys.keys()])
-    yield* runTogether(target.shard, used.map(({ selection }) => deleteSql(selection)).reverse())
-    yield* runTogether(
-      target.shard,
-      filled.map(({ selection, tuples }) =>
-        insertSql(
-          dialect,
-          selection,
-          tuples.map(({ text }) => text),
-        ),
-      ),
+    yield* requireNoCascade(target, copy, keys)
+    const deletes = inEither.map(({ selection }) => deleteSql(selection)).reverse()
+    const inserts = inSource.map((one) =>
+      insertSql(target.shard.dialect, one.selection, one.tuples),
     )
+    yield* runTogether(target.shard, deletes)
+    yield* runTogether(target.shard, inserts)
+    const [differing] = yield* findDiffering(copy, page.tables)
+    if (differing) throw changedByTargetError(copy, differing.table)
+  } else {
+    yield* replaceUntilEqual(copy, page.tables, yield* findDiffering(copy, inEither))
   }
-  // A trigger that cannot be skipped may change a table that was written before, which is then written again.
-  for (let [round, pending] = [0, isEnforced ? [] : yield* findDiffering(used)]; ; round++) {
+  const selections = inSource.map(({ selection }) => selection)
+  yield* requireParentRows(target, copy, selections, page.orphans)
+}
+
+/** Returns the tables in which the target has other rows than these. */
+function* findDiffering({ target }: CopyContext, tables: readonly TableRows[]): Steps<TableRows[]> {
+  const selections = tables.map(({ selection }) => selection)
+  const sums = yield* checksumOfEach(target.shard.dialect, selections)
+  return tables.filter(({ sum }, at) => !isSameChecksum(sums[at], sum))
+}
+
+/** A trigger that cannot be skipped may change a table that was written before, which is then written again. */
+function* replaceUntilEqual(
+  copy: CopyContext,
+  all: readonly TableRows[],
+  outdated: readonly TableRows[],
+): Steps<void> {
+  let pending = outdated
+  for (let round = 0; ; round++) {
     for (const { selection, tuples } of pending) {
       yield* query(deleteSql(selection))
-      yield* insertTuples(dialect, selection, tuples)
+      yield* insertTuples(copy.target.shard.dialect, selection, tuples)
     }
-    const differing = yield* findDiffering(all)
-    if (differing[0] === undefined) break
-    if (isEnforced || round === all.length) throw changedByTargetError(copy, differing[0].table)
-    pending = differing
+    pending = yield* findDiffering(copy, all)
+    if (pending[0] === undefined) return
+    if (round === all.length) throw changedByTargetError(copy, pending[0].table)
   }
-  yield* requireParentRows(
-    target,
-    copy,
-    filled.map(({ selection }) => selection),
-    orphans,
-  )
 }
 
 /** A unique value may have passed between keys, so this deletes the copies that the log says are outdated. @returns whether there were any. */
 async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> {
-  const { source, target, buckets } = copy
+  const { source, buckets } = copy
   await logKeysWithEvents(copy)
   const { rows } = await source.shard.run(
     source.shard.sql(
@@ -225,8 +238,7 @@ async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> 
   )
   const keys = rows.map((row) => String(row.shard_key)).filter((key) => !current.has(key))
   if (keys.length === 0) return false
-  while (!(await write(target, (isEnforced) => deleteKeys(target, copy, keys, isEnforced))))
-    await copy.throttle(true)
+  await deleteCopies(copy, keys)
   return true
 }
 
@@ -252,8 +264,12 @@ async function copyLarge(copy: CopyContext, keys: Keys, isRetry = false): Promis
   } catch (error) {
     if (outcomeOf(error) !== 'invalid') throw error
     const entries = await source.run(keyStatement('SELECT id', 'LIMIT 2'))
-    if (entries.rows.length > 1 || (await findKeysWithEvents(copy, [key])).length > 0) return false
-    if (isRetry || !(await dropOutdated(copy, keys))) throw error
+    if (entries.rows.length > 1) return false
+    const keysWithEvents = await findKeysWithEvents(copy, [key])
+    if (keysWithEvents.length > 0) return false
+    if (isRetry) throw error
+    const hasDropped = await dropOutdated(copy, keys)
+    if (!hasDropped) throw error
     return copyLarge(copy, keys, true)
   }
   await source.write(statements(deleteChanges(source, [id])))
@@ -272,19 +288,21 @@ export async function synchronizeLargeKey(
     yield* requireBroadcastMark(target.shard, copy.reach, broadcastMark)
     const count = yield* requireOnlyCopies(target, copy, [key])
     yield logKeys(target.shard, 'copied', keys)
-    // The rows that a trigger adds are not counted.
-    if (target.schema.firesTriggers) yield* saveTotals(target.shard, [key], new Map())
-    else if (count === 0)
-      yield* saveTotals(
-        target.shard,
-        [key],
-        new Map([[key, { count, digest: emptyDigest(source, copy) }]]),
-      )
+    if (target.schema.firesTriggers) {
+      // The rows that a trigger adds are not counted.
+      yield forgetTotals(target.shard, [key])
+    } else if (count === 0) {
+      const empty = { count, digest: emptyDigest(source, copy) }
+      yield* saveTotals(target.shard, [key], new Map([[key, empty]]))
+    }
   })
   await source.shard.write(statements(logKeys(source.shard, 'copied', keys)))
   const differing = await copyLargeKey(copy, key)
-  for (const side of copy.reach !== 'none' ? [source, target] : [])
-    await write(side, () => requireBroadcastMark(side.shard, copy.reach, broadcastMark))
+  if (copy.reach !== 'none') {
+    // A broadcast during the pass may have cascaded into chunks that were already copied.
+    for (const side of [source, target])
+      await write(side, () => requireBroadcastMark(side.shard, copy.reach, broadcastMark))
+  }
   const count = countOf(await read(target, countRows(target, copy, [key])), key)
   const summed = (await target.shard.read(readTotals(target.shard, [key]))).get(key)
   const totals = new Map([[key, summed?.count === count ? summed : { count }]])
@@ -302,10 +320,7 @@ export function* dropChanges(shard: Shard, what: 'keys' | 'times'): Steps<boolea
     `SELECT id FROM holdfast_shard_change ${from} LIMIT ${pageChangesMax}`,
     shard.scope,
   )
-  if (rows.length > 0)
-    yield deleteChanges(
-      shard,
-      rows.map(({ id }) => id),
-    )
+  const ids = rows.map(({ id }) => id)
+  if (ids.length > 0) yield deleteChanges(shard, ids)
   return rows.length < pageChangesMax
 }

@@ -5,14 +5,34 @@
 import { ConfigurationError, StoreBusyError } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Row } from '../../database/dialects.ts'
-import type { Shard, Steps } from '../../database/shard.ts'
-import { query } from '../schema/engine.ts'
+import { type Field, placeholders } from '../../database/literals.ts'
+import type { Steps } from '../../database/shard.ts'
+import { query } from '../../database/shard.ts'
+import { halves } from '../../sql/list.ts'
 import type { Side } from '../schema/schema.ts'
 import { chooseCursor, walkChunks } from './chunks.ts'
-import { type CopyContext, pageKeysMax, read, selectKeys, write } from './copy.ts'
+import {
+  type CopyContext,
+  pageKeysMax,
+  read,
+  repeatThrottled,
+  selectKeys,
+  type Throttle,
+  write,
+  writeSizeOf,
+} from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
-import type { Field, Layout, Selection } from './row-sql.ts'
-import { type Checksum, deletePage, measure, noRows, rowid } from './row-steps.ts'
+import type { Layout, Selection } from './row-sql.ts'
+import { deleteSql } from './row-sql.ts'
+import {
+  addChecksums,
+  type Checksum,
+  deletePage,
+  measure,
+  noRows,
+  rowid,
+  runTogether,
+} from './row-steps.ts'
 import {
   addRows,
   countRows,
@@ -24,9 +44,6 @@ import {
   type Tally,
   tally,
 } from './row-totals.ts'
-import { writeSizeOf } from './write-size.ts'
-
-type Throttle = CopyContext['throttle']
 
 const summedRowsMax = 100_000
 
@@ -39,68 +56,72 @@ export function* readRowIdColumns({ shard, schema }: Side, table: string): Steps
     : rowid
 }
 
-/** Postgres checks foreign keys at the end of a statement, so one statement can write rows that refer to each other. */
-export function* runTogether({ dialect }: Shard, statements: readonly string[]): Steps<void> {
-  if (dialect.name !== 'postgres') for (const text of statements) yield* query(text)
-  else if (statements.length > 0)
-    yield* query(`WITH ${statements.map((text, at) => `holdfast_${at} AS (${text})`)} SELECT 1`)
-}
-
-export const deleteSql = ({ table, where }: Selection): string =>
-  `DELETE FROM ${table} WHERE ${where}`
-
 /** Where foreign keys are enforced, a deletion could cascade into the rows of another key. */
 export function* requireNoCascade(
   side: Side,
   layout: Layout,
   keys: readonly string[],
 ): Steps<void> {
-  yield* requireSameKey(side, layout, findLooseKeys(side, layout), 'referred', keys)
+  const looseKeys = findLooseKeys(side.schema.foreignKeys, layout.tables)
+  yield* requireSameKey(side, layout, looseKeys, 'referred', keys)
 }
 
 /** Deletes as many rows as one transaction may write. @returns whether none is left. */
-export function* deleteKeys(
+function* deleteKeys(
   side: Side,
   layout: Layout,
   keys: readonly string[],
   isEnforced: boolean,
 ): Steps<boolean> {
   const { shard, schema } = side
-  const all = schema.order.map((table) => selectKeys(side, layout, table, keys))
-  const atOnce = isEnforced ? schema.cyclic : 0
+  const selections = schema.order.map((table) => selectKeys(side, layout, table, keys))
+  // Rows that refer to each other in a cycle can only be deleted together.
+  const cyclicTables = isEnforced ? schema.cyclic : 0
   const counted = yield* requireOnlyCopies(side, layout, keys)
   // The rows that a trigger adds cannot be told from those of another writer.
-  let left = counted === undefined || schema.firesTriggers ? Number.POSITIVE_INFINITY : counted
+  const rowsMax = schema.firesTriggers ? undefined : counted
   yield forgetTotals(shard, keys)
   if (isEnforced) yield* requireNoCascade(side, layout, keys)
-  const exists = all.map(
+
+  const budget = writeSizeOf(shard)
+  let deleted = 0
+  // A trigger that cannot be skipped may write to a table that was emptied before.
+  for (let round = 0; ; round++) {
+    const childrenFirst = (yield* findNonEmpty(selections)).reverse()
+    if (childrenFirst.length === 0) return true
+    if (round > selections.length) {
+      throw new ConfigurationError(
+        `"${shard.name}" keeps rows of ${schema.order[childrenFirst[0] ?? 0]} that were deleted, as a trigger would`,
+      )
+    }
+    for (const at of childrenFirst.filter((one) => one >= cyclicTables)) {
+      const id = yield* readRowIdColumns(side, schema.order[at] ?? '')
+      deleted += yield* deletePage(shard.dialect, selections[at] as Selection, id, budget - deleted)
+      // This rolls back. The count of the next attempt names the key.
+      if (rowsMax !== undefined && deleted > rowsMax)
+        throw new StoreBusyError(`"${shard.name}" got new rows of keys that were being deleted`)
+      if (deleted >= budget) return false
+    }
+    yield* runTogether(shard, selections.slice(0, cyclicTables).reverse().map(deleteSql))
+  }
+}
+
+/** Returns the indexes of the selections that have rows, in ascending order. */
+function* findNonEmpty(selections: readonly Selection[]): Steps<number[]> {
+  const probes = selections.map(
     ({ table, where }, at) =>
       `SELECT ${at} AS at FROM (SELECT 1 AS one FROM ${table} WHERE ${where} LIMIT 1) AS found`,
   )
-  let budget = writeSizeOf(shard)
-  // A trigger that cannot be skipped may write to a table that was emptied before.
-  for (let round = 0; ; round++) {
-    const filled = (yield* query(exists.join(' UNION ALL ')))
-      .map(({ at }) => Number(at))
-      .sort((one, other) => other - one)
-    if (filled.length === 0) return true
-    if (round > all.length) {
-      throw new ConfigurationError(
-        `"${shard.name}" keeps rows of ${schema.order[filled[0] ?? 0]} that were deleted, as a trigger would`,
-      )
-    }
-    for (const at of filled.filter((one) => one >= atOnce)) {
-      const id = yield* readRowIdColumns(side, schema.order[at] ?? '')
-      const deleted = yield* deletePage(shard.dialect, all[at] as Selection, id, budget)
-      left -= deleted
-      budget -= deleted
-      // This rolls back. The count of the next attempt names the key.
-      if (left < 0)
-        throw new StoreBusyError(`"${shard.name}" got new rows of keys that were being deleted`)
-      if (budget <= 0) return false
-    }
-    yield* runTogether(shard, all.slice(0, atOnce).reverse().map(deleteSql))
-  }
+  const rows = yield* query(probes.join(' UNION ALL '))
+  return rows.map(({ at }) => Number(at)).sort((one, other) => one - other)
+}
+
+/** Deletes all rows that the target has of these keys. */
+export async function deleteCopies(copy: CopyContext, keys: readonly string[]): Promise<void> {
+  const { target } = copy
+  await repeatThrottled(copy.throttle, () =>
+    write(target, (isEnforced) => deleteKeys(target, copy, keys, isEnforced)),
+  )
 }
 
 /** Sums up a key of any size. */
@@ -112,8 +133,7 @@ async function tallyLargeKey(
 ): Promise<Checksum> {
   let total = noRows
   function add(sums: Tally): Promise<void> {
-    const { count, sum } = sums.get(key) ?? noRows
-    total = { count: total.count + count, sum: total.sum + sum }
+    total = addChecksums(total, sums.get(key))
     return throttle(false)
   }
   // Only on SQLite do the rows pass through this process. A server's chunks need not be limited by bytes.
@@ -149,8 +169,7 @@ async function requireUnchanged(
   if (page === undefined) return
   const { stored, summed, sums } = page
   if (sums === undefined && summed.length > 1) {
-    for (const half of [summed.slice(0, summed.length >> 1), summed.slice(summed.length >> 1)])
-      await requireUnchanged(side, layout, half, throttle)
+    for (const half of halves(summed)) await requireUnchanged(side, layout, half, throttle)
     return
   }
   const empty = { count: 0, digest: emptyDigest(side, layout) }
@@ -168,29 +187,32 @@ async function requireUnchanged(
 export async function cleanUp(side: Side, layout: Layout, throttle: Throttle): Promise<void> {
   const { shard } = side
   const { sql, scope } = shard
-  for (let isLast = false; !isLast; ) {
-    const { rows } = await shard.run(
-      sql(
-        `SELECT shard_key, state, move_id FROM holdfast_shard_copied JOIN holdfast_shard_bucket USING (scope, bucket)
+  const keyOf = (row: Row): string => textOf(row.shard_key)
+  const selectPage = sql(
+    `SELECT shard_key, state, move_id FROM holdfast_shard_copied JOIN holdfast_shard_bucket USING (scope, bucket)
        WHERE scope = ? AND state IN ('left', 'owned') LIMIT ${pageKeysMax}`,
-        scope,
-      ),
-    )
+    scope,
+  )
+  for (;;) {
+    const { rows } = await shard.run(selectPage)
     if (rows.length === 0) return
-    const keyOf = (row: Row): string => textOf(row.shard_key)
-    const gone = rows.filter(({ state }) => state === 'left')
-    // The other ones are abandoned copies.
-    const moved = gone.filter((row) => row.move_id !== '').map(keyOf)
+    const keys = rows.map(keyOf)
+    const notHeld = rows.filter(({ state }) => state === 'left')
+    // Without a move, the rows are abandoned copies, which may be incomplete.
+    const moved = notHeld.filter((row) => row.move_id !== '').map(keyOf)
     if (moved.length > 0) await requireUnchanged(side, layout, moved, throttle)
+
     function* deletePageOfKeys(isEnforced: boolean): Steps<boolean> {
-      if (gone.length > 0 && !(yield* deleteKeys(side, layout, gone.map(keyOf), isEnforced)))
-        return false
-      const text = `DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key IN (${rows.map(() => '?')})`
-      yield sql(text, scope, ...rows.map(keyOf))
-      yield forgetTotals(shard, rows.map(keyOf))
+      if (notHeld.length > 0) {
+        const isEmpty = yield* deleteKeys(side, layout, notHeld.map(keyOf), isEnforced)
+        if (!isEmpty) return false
+      }
+      const text = `DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key IN (${placeholders(keys)})`
+      yield sql(text, scope, ...keys)
+      yield forgetTotals(shard, keys)
       return true
     }
-    while (!(await write(side, deletePageOfKeys))) await throttle(true)
-    isLast = rows.length < pageKeysMax
+    await repeatThrottled(throttle, () => write(side, deletePageOfKeys))
+    if (rows.length < pageKeysMax) return
   }
 }

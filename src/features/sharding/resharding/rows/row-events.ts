@@ -2,15 +2,18 @@
  * Catches up with the row log. An event of a key that the target has copies one row. Any other event, and any that cannot be
  * copied alone, becomes an entry for its whole key in the change log.
  */
+
 import { outcomeOf } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
-import { logKeys } from '../../database/ownership.ts'
+import { placeholders, quoteNames } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { statements } from '../../database/shard.ts'
 import { broadcastKey, deleteEvents, findRowLog } from '../../row-log/log.ts'
 import { idVersion } from '../../row-log/moving-rows.ts'
-import { quoteNames, statements } from '../schema/engine.ts'
-import { type ChangedRow, copyRows } from './changed-rows.ts'
+import { halves } from '../../sql/list.ts'
+import { asRemoved, type ChangedRow, copyRows } from './changed-rows.ts'
 import type { CopyContext } from './copy.ts'
+import { logWholeKeys } from './copy.ts'
 import { nameOf, referencedByValue, selectRows, TooManyRowsError } from './row-sets.ts'
 import type { Selection } from './row-sql.ts'
 import { saveTotals, type Total } from './row-totals.ts'
@@ -38,12 +41,16 @@ interface Part {
   readonly tables: readonly string[]
 }
 
-/** The new total of each key that has been written, if it has one. */
-type NewTotals = Map<string, Total | undefined>
+/** What has come of the events of one page. */
+interface Applied {
+  /** The new total of each key that has been written, if it has one. */
+  readonly totals: Map<string, Total | undefined>
+  /** The keys whose events cannot be copied on their own. */
+  readonly refused: Set<string>
+}
 
 const pageEventsMax = 1_000
 const ofMoves = `holdfast_shard_row WHERE scope = ? AND shard_key <> '${broadcastKey}'`
-const placeholders = (keys: readonly string[]): string => keys.map(() => '?').join()
 
 /**
  * Copies the rows that the log names now. Later events wait for the next call, or a busy key would keep this one from ending.
@@ -56,19 +63,16 @@ export async function copyLoggedRows(copy: CopyContext, part?: Part): Promise<bo
   const newest = source.sql('SELECT max(id) AS id FROM holdfast_shard_row')
   const lastId = (await source.run(newest)).rows[0]?.id ?? undefined
   if (lastId === undefined) return false
-  for (let hasFound = false; ; hasFound = true) {
+  let hasFound = false
+  for (;;) {
     const page = await source.read(readPage(copy, String(lastId), part))
     const { events, copied } = page
     if (events.length === 0) return hasFound
-    const refused = new Set<string>()
-    const totals: NewTotals = new Map()
-    await applyEvents(
-      copy,
-      events.filter(({ key }) => copied.has(key)),
-      refused,
-      totals,
-    )
-    await source.write(acknowledge(copy, page, [...page.unlisted, ...refused], totals))
+    hasFound = true
+    const applied: Applied = { totals: new Map(), refused: new Set() }
+    const applicable = events.filter(({ key }) => copied.has(key))
+    await applyEvents(copy, applicable, applied)
+    await source.write(acknowledge(copy, page, applied))
     if (events.length < pageEventsMax) return true
     await copy.throttle(true)
   }
@@ -81,7 +85,7 @@ export function* selectLoggedRows(
   table: string,
 ): Steps<Selection | undefined> {
   if (!copy.isLogged || !copy.idColumns.get(table)?.length) return undefined
-  const { events } = yield* readPage(copy, undefined, { key, tables: [table] })
+  const events = yield* readEvents(copy.source.shard, undefined, { key, tables: [table] })
   if (events.length === pageEventsMax) return undefined
   try {
     return selectRows(copy, toChanges(copy, events))[0]
@@ -91,21 +95,23 @@ export function* selectLoggedRows(
   }
 }
 
-function* readPage(
-  copy: CopyContext,
+function* readEvents(
+  { sql, scope }: Shard,
   lastId: string | undefined,
   part: Part | undefined,
-): Steps<Page> {
-  const { sql, scope } = copy.source.shard
-  const only = part ? [part.key] : []
-  const inPart = part ? `AND shard_key = ? AND table_name IN (${quoteNames(part.tables)})` : ''
+): Steps<MoveEvent[]> {
+  let from = ofMoves
+  const values = [scope]
+  if (part) {
+    from += ` AND shard_key = ? AND table_name IN (${quoteNames(part.tables)})`
+    values.push(part.key)
+  }
+  if (lastId !== undefined) from += ` AND id <= ${lastId}`
   const { rows } = yield sql(
-    `SELECT id, shard_key, table_name, verb, old_row, new_row FROM ${ofMoves} ${inPart}
-     ${lastId === undefined ? '' : `AND id <= ${lastId}`} ORDER BY id LIMIT ${pageEventsMax}`,
-    scope,
-    ...only,
+    `SELECT id, shard_key, table_name, verb, old_row, new_row FROM ${from} ORDER BY id LIMIT ${pageEventsMax}`,
+    ...values,
   )
-  const events = rows.map((row) => ({
+  return rows.map((row) => ({
     id: String(row.id),
     key: textOf(row.shard_key),
     table: textOf(row.table_name),
@@ -113,8 +119,14 @@ function* readPage(
     oldId: textOf(row.old_row ?? 'NULL'),
     newId: textOf(row.new_row ?? 'NULL'),
   }))
-  if (events.length === 0 || part) return { events, copied: new Set(only), unlisted: [] }
-  const keys = [...new Set(events.map(({ key }) => key))]
+}
+
+function* readPage(copy: CopyContext, lastId: string, part: Part | undefined): Steps<Page> {
+  const { sql, scope } = copy.source.shard
+  const events = yield* readEvents(copy.source.shard, lastId, part)
+  const keys = keysOf(events)
+  if (events.length === 0 || part) return { events, copied: new Set(keys), unlisted: [] }
+
   const buckets = [...new Set(keys.map(copy.bucketOfKey))]
   function* findKeys(table: string, among: readonly number[]): Steps<Set<string>> {
     const found = yield sql(
@@ -124,6 +136,7 @@ function* readPage(
     )
     return new Set(found.rows.map((row) => textOf(row.shard_key)))
   }
+  // A key in the change log will be copied whole, which covers its events.
   const listed = yield* findKeys('holdfast_shard_change', buckets)
   const copied = yield* findKeys('holdfast_shard_copied', copy.buckets)
   for (const key of listed) copied.delete(key)
@@ -137,72 +150,79 @@ function* readPage(
   return { events, copied, unlisted: keys.filter(isUnlisted) }
 }
 
-/** Halves the events until they can be copied. @param refused gets the keys for which that fails. */
+const keysOf = (events: readonly MoveEvent[]): string[] => [
+  ...new Set(events.map(({ key }) => key)),
+]
+
+/** Halves the events until they can be copied. */
 async function applyEvents(
   copy: CopyContext,
   all: readonly MoveEvent[],
-  refused: Set<string>,
-  totals: NewTotals,
+  applied: Applied,
 ): Promise<void> {
-  const events = all.filter(({ key }) => !refused.has(key))
-  const keys = [...new Set(events.map(({ key }) => key))]
-  if (keys.length === 0) return
+  const events = all.filter(({ key }) => !applied.refused.has(key))
+  const keys = keysOf(events)
+  if (keys[0] === undefined) return
   try {
-    const updated = await copyRows(copy, toChanges(copy, events))
-    for (const key of keys) totals.set(key, updated.get(key))
+    const totals = await copyRows(copy, toChanges(copy, events))
+    for (const key of keys) applied.totals.set(key, totals.get(key))
   } catch (error) {
     if (outcomeOf(error) !== 'invalid') throw error
-    const firstKeys = new Set(keys.slice(0, keys.length >> 1))
-    const mayHalve = keys.length > 1 || (error instanceof TooManyRowsError && events.length > 1)
-    if (!mayHalve) return void refused.add(keys[0] ?? '')
-    const isInFirstHalf = ({ key }: MoveEvent, at: number): boolean =>
-      keys.length > 1 ? firstKeys.has(key) : at < events.length >> 1
-    for (const isFirst of [true, false]) {
-      const half = events.filter((event, at) => isInFirstHalf(event, at) === isFirst)
-      await applyEvents(copy, half, refused, totals)
+    const parts = splitAfterFailure(events, error)
+    if (parts.length === 0) applied.refused.add(keys[0])
+    for (const part of parts) {
+      await applyEvents(copy, part, applied)
       await copy.throttle(false)
     }
   }
 }
 
+/** Splits by key, to find the one that fails. The events of one key are split only if their number was the problem. */
+function splitAfterFailure(events: readonly MoveEvent[], error: unknown): MoveEvent[][] {
+  const keys = keysOf(events)
+  if (keys.length > 1) {
+    const keySets = halves(keys).map((half) => new Set(half))
+    return keySets.map((half) => events.filter(({ key }) => half.has(key)))
+  }
+  return error instanceof TooManyRowsError && events.length > 1 ? halves(events) : []
+}
+
+/** One change for each row. `removed` is right for any history, because it also copies the row's children. */
 function toChanges(copy: CopyContext, events: readonly MoveEvent[]): ChangedRow[] {
+  // On MySQL, an update of a referenced value cascades without events.
   const cascading = copy.source.shard.dialect.name === 'mysql' ? referencedByValue(copy) : undefined
   const changes = new Map<string, ChangedRow>()
   function add(row: ChangedRow): void {
-    if (row.change !== 'updated' || !changes.has(nameOf(row))) {
-      const isRemoved = changes.has(nameOf(row)) || row.change === 'removed'
-      changes.set(nameOf(row), isRemoved ? { ...row, change: 'removed' } : row)
-    }
+    const name = nameOf(row)
+    if (!changes.has(name)) changes.set(name, row)
+    else if (row.change !== 'updated') changes.set(name, asRemoved(row))
   }
   for (const { key, table, verb, oldId, newId } of events) {
     const [action, version] = verb.split(' ')
     if (!copy.idColumns.has(table) || version !== idVersion(copy.idColumns, table))
       throw new TooManyRowsError(`the primary key of ${table} has changed`)
-    if (action === 'INSERT') add({ table, key, id: newId, change: 'inserted' })
-    else if (action === 'UPDATE' && oldId === newId && !cascading?.has(table))
-      add({ table, key, id: newId, change: 'updated' })
-    else {
+    if (action === 'INSERT') {
+      add({ table, key, id: newId, change: 'inserted' })
+    } else if (action !== 'UPDATE') {
       add({ table, key, id: oldId, change: 'removed' })
-      if (action === 'UPDATE') add({ table, key, id: newId, change: 'removed' })
+    } else if (oldId === newId && !cascading?.has(table)) {
+      add({ table, key, id: newId, change: 'updated' })
+    } else {
+      add({ table, key, id: oldId, change: 'removed' })
+      add({ table, key, id: newId, change: 'removed' })
     }
   }
   return [...changes.values()]
 }
 
 /** Deletes by id rather than by range, because an event with a lower id can commit after the page was read. */
-function* acknowledge(
-  { source: { shard }, bucketOfKey }: CopyContext,
-  { events }: Page,
-  keysToLog: readonly string[],
-  totals: NewTotals,
-): Steps<void> {
-  if (keysToLog.length > 0)
-    yield logKeys(shard, 'change', new Map(keysToLog.map((key) => [key, bucketOfKey(key)])))
+function* acknowledge(copy: CopyContext, page: Page, { totals, refused }: Applied): Steps<void> {
+  const { shard } = copy.source
+  const wholeKeys = [...page.unlisted, ...refused]
+  if (wholeKeys.length > 0) yield logWholeKeys(copy, wholeKeys)
   if (totals.size > 0) yield* saveTotals(shard, [...totals.keys()], totals)
-  yield deleteEvents(
-    shard,
-    events.map(({ id }) => id),
-  )
+  const ids = page.events.map(({ id }) => id)
+  yield deleteEvents(shard, ids)
 }
 
 /** Returns those keys that have events. */
@@ -230,10 +250,7 @@ export async function logKeysWithEvents(copy: CopyContext): Promise<void> {
 export function* dropEvents(shard: Shard): Steps<boolean> {
   if ((yield* findRowLog(shard)) === undefined) return true
   const { rows } = yield shard.sql(`SELECT id FROM ${ofMoves} LIMIT ${pageEventsMax}`, shard.scope)
-  if (rows.length > 0)
-    yield deleteEvents(
-      shard,
-      rows.map(({ id }) => String(id)),
-    )
+  const ids = rows.map(({ id }) => String(id))
+  if (ids.length > 0) yield deleteEvents(shard, ids)
   return rows.length < pageEventsMax
 }

@@ -1,20 +1,18 @@
 /**
  * Sets of single rows, by table, shard key and id, and the rows that foreign keys connect them with.
  */
+
 import { CorruptDataError } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
+import { escapeForCondition, joinBalanced } from '../../database/literals.ts'
 import type { Steps } from '../../database/shard.ts'
+import { queryEach } from '../../database/shard.ts'
 import { idSql, parseId } from '../../row-log/row-ids.ts'
-import { type ForeignKey, queryEach } from '../schema/engine.ts'
-import { type Side, shardedName } from '../schema/schema.ts'
+import { indexBy } from '../../sql/list.ts'
+import { shardedName } from '../schema/schema.ts'
 import { type CopyContext, selectKeys } from './copy.ts'
-import {
-  escapeForCondition,
-  joinBalanced,
-  keyColumns,
-  keysCondition,
-  type Selection,
-} from './row-sql.ts'
+import { findShardedLinks } from './references.ts'
+import { keyColumns, keysCondition, keyTextSql, type Selection } from './row-sql.ts'
 import { pageRowsMax } from './row-steps.ts'
 
 export interface RowRef {
@@ -29,6 +27,7 @@ export class TooManyRowsError extends CorruptDataError {}
 
 export const setRowsMax: number = 3 * pageRowsMax
 
+/** Identifies a row in a map. The length keeps a key with a space from running into the id. */
 export const nameOf = ({ table, key, id }: RowRef): string => `${table} ${key.length} ${key} ${id}`
 
 export const isReferenced = ({ target }: CopyContext, table: string): boolean =>
@@ -47,14 +46,13 @@ function selectByIds(
     const column = columnOf(name)
     return column === undefined ? [] : [{ at, column: dialect.quote(column) }]
   })
-  const idsByKey = new Map<string, string[][]>()
-  for (const { key, id } of rows) {
+  function literalsOf({ id }: RowRef): string[] {
     const parts = parseId(dialect, id, fields.length)
     if (parts === undefined) throw new TooManyRowsError(`a row of ${table} has no usable id`)
-    const ids = idsByKey.get(key) ?? []
-    idsByKey.set(key, ids)
-    ids.push(columns.map(({ at }) => escapeForCondition(dialect, parts[at] ?? '')))
+    return columns.map(({ at }) => escapeForCondition(dialect, parts[at] ?? ''))
   }
+  const idsByKey = new Map<string, string[][]>()
+  for (const [key, own] of indexBy(rows, (row) => row.key)) idsByKey.set(key, own.map(literalsOf))
   const whole = selectKeys(copy.source, copy, table, [...idsByKey.keys()])
   if (columns.length === 0) return whole
   const isEqual = (id: readonly string[]): string =>
@@ -69,19 +67,9 @@ function selectByIds(
   return { ...whole, where: joinBalanced(terms, 'OR') }
 }
 
-function byTable(rows: Iterable<RowRef>): Map<string, RowRef[]> {
-  const groups = new Map<string, RowRef[]>()
-  for (const row of rows) {
-    const group = groups.get(row.table) ?? []
-    groups.set(row.table, group)
-    group.push(row)
-  }
-  return groups
-}
-
 /** One selection for each table that has any of the rows, parents first. */
 export function selectRows(copy: CopyContext, rows: Iterable<RowRef>): Selection[] {
-  const groups = byTable(rows)
+  const groups = indexBy(rows, ({ table }) => table)
   return copy.target.schema.order.flatMap((table) => {
     const group = groups.get(table)
     return group ? selectByIds(copy, table, group, (column) => column) : []
@@ -94,7 +82,7 @@ export function* listRows(copy: CopyContext, selections: readonly Selection[]): 
   const tables = selections.map(({ table }) => shardedName(copy.tables, table) ?? '')
   const results = yield* queryEach(
     selections.map(({ table, where }, at) => {
-      const key = dialect.keyText(keyColumns(dialect, copy, tables[at] ?? ''))
+      const key = keyTextSql(dialect, copy, tables[at] ?? '')
       const id = idSql(dialect, copy.idColumns.get(tables[at] ?? '') ?? [])
       return `SELECT ${key} AS holdfast_key, ${id} AS holdfast_id FROM ${table} WHERE ${where} LIMIT ${setRowsMax + 1}`
     }),
@@ -110,23 +98,10 @@ export function* listRows(copy: CopyContext, selections: readonly Selection[]): 
   return rows
 }
 
-interface Link extends ForeignKey {
-  readonly childTable: string
-  readonly parentTable: string
-}
-
-function linksOf({ schema }: Side, { tables }: CopyContext): Link[] {
-  return schema.foreignKeys.flatMap((key) => {
-    const childTable = shardedName(tables, key.child)
-    const parentTable = shardedName(tables, key.parent)
-    return childTable && parentTable ? { ...key, childTable, parentTable } : []
-  })
-}
-
 /** Selects the rows that refer to these, which need not exist. A reference to other columns than the id selects more rows. */
 export function selectChildren(copy: CopyContext, rows: readonly RowRef[]): Selection[] {
-  const groups = byTable(rows)
-  return linksOf(copy.target, copy).flatMap((link) => {
+  const groups = indexBy(rows, ({ table }) => table)
+  return findShardedLinks(copy.target.schema.foreignKeys, copy.tables).flatMap((link) => {
     const parents = groups.get(link.parentTable)
     const columnOf = (name: string) => link.columns[link.parentColumns.indexOf(name)]
     return parents ? selectByIds(copy, link.childTable, parents, columnOf) : []
@@ -136,7 +111,7 @@ export function selectChildren(copy: CopyContext, rows: readonly RowRef[]): Sele
 export function selectParents(copy: CopyContext, rows: readonly RowRef[]): Selection[] {
   const { quote } = copy.source.shard.dialect
   const children = selectRows(copy, rows)
-  return linksOf(copy.target, copy).flatMap((link) => {
+  return findShardedLinks(copy.target.schema.foreignKeys, copy.tables).flatMap((link) => {
     const child = children.find(({ table }) => table === link.child)
     if (child === undefined) return []
     const values = `SELECT ${link.columns.map(quote)} FROM ${child.table} WHERE ${child.where}`
@@ -153,11 +128,8 @@ export function referencedByValue(copy: CopyContext): Set<string> {
   const isId = (table: string, column: string): boolean | undefined =>
     copy.tables.get(table)?.includes(column) ||
     copy.idColumns.get(table)?.some(({ name }) => name === column)
-  return new Set(
-    linksOf(copy.source, copy)
-      .filter(
-        ({ parentTable, parentColumns }) => !parentColumns.every((one) => isId(parentTable, one)),
-      )
-      .map(({ parentTable }) => parentTable),
+  const byValue = findShardedLinks(copy.source.schema.foreignKeys, copy.tables).filter(
+    ({ parentTable, parentColumns }) => parentColumns.some((column) => !isId(parentTable, column)),
   )
+  return new Set(byValue.map(({ parentTable }) => parentTable))
 }

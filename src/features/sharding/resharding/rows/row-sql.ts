@@ -1,12 +1,8 @@
-/**
- * SQL for rows in transit. The server writes each row as a list of SQL literals, because JavaScript values would lose
- * microseconds, the digits of large numbers, and types.
- */
+/** The SQL with which the mover selects, measures, inserts and deletes rows. */
 
-import type { SqlDialect } from '../../../../core/ports/transaction.ts'
-import { toHex } from '../../../../core/runtime/bytes.ts'
-import type { Column, Tables } from '../../database/catalog.ts'
+import type { Tables } from '../../database/catalog.ts'
 import type { Dialect } from '../../database/dialects.ts'
+import { type Field, joinBalanced, textLiteral } from '../../database/literals.ts'
 import { canonicalKey, type KeyKind, keySeparator } from '../../map/shard-key.ts'
 
 export interface Layout {
@@ -14,8 +10,6 @@ export interface Layout {
   readonly kinds: readonly KeyKind[]
   readonly broadcast?: readonly string[]
 }
-
-export type Field = Pick<Column, 'name' | 'type'>
 
 /** Some rows of one table. */
 export interface Selection {
@@ -26,48 +20,6 @@ export interface Selection {
   readonly where: string
 }
 
-/** Joins the parts as a balanced tree, because the engines limit the depth of an expression. */
-export function joinBalanced(parts: readonly string[], operator: string): string {
-  if (parts.length <= 8) return `(${parts.join(` ${operator} `)})`
-  const halves = [parts.slice(0, parts.length >> 1), parts.slice(parts.length >> 1)]
-  return `(${halves.map((half) => joinBalanced(half, operator)).join(` ${operator} `)})`
-}
-
-function mysqlLiteral(column: string, type: string): string {
-  const unlessNull = (literal: string): string => `IF(${column} IS NULL, 'NULL', ${literal})`
-  // The server prints only six digits of a FLOAT.
-  const number = `CONCAT(${type.startsWith('float') ? `CAST(${column} AS DOUBLE)` : column})`
-  // It would read -0 as an integer, which has no sign.
-  if (/^(float|double)/.test(type)) return unlessNull(`IF(${number} = '-0', '-0e0', ${number})`)
-  if (/^(\w*int|decimal|year)\b/.test(type) && !/^\w*point/.test(type))
-    return unlessNull(`CONCAT(${column})`)
-  if (/^(date|time)/.test(type)) return unlessNull(`CONCAT('''', ${column}, '''')`)
-  if (type.startsWith('bit')) return unlessNull(`CONCAT(${column} + 0)`)
-  const text = (value: string): string =>
-    unlessNull(`CONCAT('_utf8mb4 x''', HEX(CONVERT(${value} USING utf8mb4)), '''')`)
-  // The target reads the DECIMAL 1.50 as the double 1.5. If that loses digits, or the type of a date, the space makes the checksums differ.
-  const reread = `CAST(CONVERT(${column} USING utf8mb4) AS JSON)`
-  if (type === 'json') return text(`IF(${reread} = ${column}, ${reread}, CONCAT(${column}, ' '))`)
-  if (/^(\w*char|\w*text|enum|set|uuid|inet\d)\b/.test(type)) return text(column)
-  return unlessNull(`CONCAT('x''', HEX(${column}), '''')`)
-}
-
-const literals: Readonly<Record<SqlDialect, (column: string, type: string) => string>> = {
-  postgres: (column) => `format('%L', ${column})`,
-  mysql: mysqlLiteral,
-  // `quote` ends a text at its first zero byte.
-  sqlite: (column) =>
-    `CASE WHEN typeof(${column}) = 'text' AND instr(CAST(${column} AS BLOB), x'00')
-     THEN 'CAST(' || quote(CAST(${column} AS BLOB)) || ' AS TEXT)' ELSE quote(${column}) END`,
-}
-
-/** An expression for the literals of these columns, separated by commas. */
-export function tupleSql({ name, quote }: Dialect, fields: readonly Field[]): string {
-  const parts = fields.map((field) => literals[name](quote(field.name), field.type))
-  // CONCAT_WS would skip a value that has outgrown max_allowed_packet.
-  return name === 'mysql' ? `CONCAT(${parts.join(", ',', ")})` : joinBalanced(parts, "|| ',' ||")
-}
-
 const smallType =
   /^((small|big|tiny|medium)?int(eger)?|boolean|date|time\w*|uuid|real|double)\b[^[]*$/
 
@@ -75,30 +27,14 @@ const smallType =
 export function sizeSql({ name, quote }: Dialect, fields: readonly Field[]): string {
   const sizes = fields.flatMap(({ name: field, type }) => {
     const column = quote(field)
-    if (name === 'sqlite') return [`ifnull(length(CAST(${column} AS BLOB)), 0)`]
+    if (name === 'sqlite') return `ifnull(length(CAST(${column} AS BLOB)), 0)`
     if (smallType.test(type)) return []
-    if (name === 'mysql') return [`2 * IFNULL(LENGTH(${column}), 0)`]
-    return [
-      type === 'bytea'
-        ? `2 * coalesce(octet_length(${column}), 0)::int8`
-        : `coalesce(octet_length(${column}::text), 0)::int8`,
-    ]
+    // These travel as hexadecimal digits.
+    if (name === 'mysql') return `2 * IFNULL(LENGTH(${column}), 0)`
+    if (type === 'bytea') return `2 * coalesce(octet_length(${column}), 0)::int8`
+    return `coalesce(octet_length(${column}::text), 0)::int8`
   })
   return joinBalanced([String(16 * fields.length), ...sizes], '+')
-}
-
-/** For a condition on SQLite: `runSync` would take the word "returning" inside a literal for SQL. */
-export const escapeForCondition = ({ name }: Dialect, literal: string): string =>
-  name === 'sqlite' ? literal.replace(/(\sr)(eturning\s)/gi, "$1' || '$2") : literal
-
-export function textLiteral(dialect: Dialect, text: string): string {
-  if (dialect.name === 'mysql') {
-    return `_utf8mb4 x'${toHex(text)}'`
-  }
-  const inner = text.replaceAll("'", "''")
-  return dialect.name === 'postgres'
-    ? `E'${inner.replaceAll('\\', '\\\\')}'`
-    : escapeForCondition(dialect, `'${inner}'`)
 }
 
 export const keyColumns = (
@@ -108,6 +44,10 @@ export const keyColumns = (
   alias?: string,
 ): string[] =>
   (tables.get(table) ?? []).map((name) => `${alias ? `${alias}.` : ''}${dialect.quote(name)}`)
+
+/** An expression for the stored text of the shard key of a row. */
+export const keyTextSql = (dialect: Dialect, layout: Layout, table: string): string =>
+  dialect.keyText(keyColumns(dialect, layout, table))
 
 /** The condition that the key columns have one of these keys. */
 export function keysCondition(
@@ -139,10 +79,9 @@ export function boundCondition(
   // MySQL uses no index for a comparison of rows.
   const terms = columns.map((column, last) => {
     const equal = columns.slice(0, last).map((earlier, at) => `${earlier} = ${bound[at]}`)
-    return [
-      ...equal,
-      `${column} ${last === columns.length - 1 ? sign : sign[0]} ${bound[last]}`,
-    ].join(' AND ')
+    const isLastColumn = last === columns.length - 1
+    const strictSign = sign === '<=' ? '<' : '>'
+    return [...equal, `${column} ${isLastColumn ? sign : strictSign} ${bound[last]}`].join(' AND ')
   })
   return joinBalanced(terms, 'OR')
 }
@@ -158,3 +97,6 @@ export function insertSql(
   const columns = fields.map(({ name }) => dialect.quote(name))
   return `${verb} INTO ${table} (${columns})${overriding} VALUES (${tuples.join('),(')})`
 }
+
+export const deleteSql = ({ table, where }: Selection): string =>
+  `DELETE FROM ${table} WHERE ${where}`

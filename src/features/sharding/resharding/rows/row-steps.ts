@@ -1,22 +1,15 @@
 /**
  * The steps that measure, read, sum up, insert and delete a selection of rows. No step holds more than a page.
  */
+
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
 import type { Dialect, Row } from '../../database/dialects.ts'
+import { type Field, joinBalanced, tupleSql } from '../../database/literals.ts'
 import type { Steps } from '../../database/shard.ts'
-import { query, queryEach } from '../schema/engine.ts'
-import {
-  boundCondition,
-  escapeForCondition,
-  type Field,
-  insertSql,
-  joinBalanced,
-  type Selection,
-  sizeSql,
-  tupleSql,
-} from './row-sql.ts'
+import { query, queryEach, type Shard } from '../../database/shard.ts'
+import { insertSql, type Selection, sizeSql } from './row-sql.ts'
 
 export const pageRowsMax = 5_000
 /** A chunk of one large key has more rows than a page, but not more bytes. */
@@ -41,19 +34,13 @@ export function* measure(
   return Math.max(total('count') / rowsMax, total('bytes') / pageBytesMax)
 }
 
-export interface Tuple {
-  readonly text: string
-  /** The literals of the columns that were asked for as its id. */
-  readonly id: string
-}
-
+/** Each is the literals of one row, separated by commas. */
 export function* readTuples(
   dialect: Dialect,
   { table, fields, where }: Selection,
-  id?: readonly Field[],
-): Steps<Tuple[]> {
+): Steps<string[]> {
   const rows = yield* query(
-    `SELECT ${tupleSql(dialect, fields)} AS tuple, ${id ? tupleSql(dialect, id) : "''"} AS id FROM ${table} WHERE ${where}`,
+    `SELECT ${tupleSql(dialect, fields)} AS tuple FROM ${table} WHERE ${where}`,
   )
   return toTuples(table, rows)
 }
@@ -62,21 +49,23 @@ export function* readTuples(
 export function* readTuplesOfEach(
   dialect: Dialect,
   selections: readonly Selection[],
-): Steps<Tuple[][]> {
+): Steps<string[][]> {
   const selects = selections.map(({ table, fields, where }) => {
-    const tuple = tupleSql(dialect, fields)
+    let tuple = tupleSql(dialect, fields)
     // The tables may differ in their character sets.
-    return `SELECT ${dialect.name === 'mysql' ? `CONVERT(${tuple} USING ascii)` : tuple} AS tuple, '' AS id FROM ${table} WHERE ${where}`
+    if (dialect.name === 'mysql') tuple = `CONVERT(${tuple} USING ascii)`
+    return `SELECT ${tuple} AS tuple FROM ${table} WHERE ${where}`
   })
-  return (yield* queryEach(selects)).map((rows, at) => toTuples(selections[at]?.table ?? '', rows))
+  const results = yield* queryEach(selects)
+  return selections.map(({ table }, at) => toTuples(table, results[at] ?? []))
 }
 
-function toTuples(table: string, rows: readonly Row[]): Tuple[] {
+function toTuples(table: string, rows: readonly Row[]): string[] {
   if (rows.some(({ tuple }) => tuple === null))
     throw new ConfigurationError(
       `a row of ${table} is too large to move; raise max_allowed_packet above twice its size`,
     )
-  return rows.map((row) => ({ text: textOf(row.tuple), id: textOf(row.id) }))
+  return rows.map((row) => textOf(row.tuple))
 }
 
 export interface Checksum {
@@ -88,6 +77,11 @@ export interface Checksum {
 export const noRows: Checksum = { count: 0, sum: 0n }
 export const isSameChecksum = (one: Checksum = noRows, other: Checksum = noRows): boolean =>
   one.count === other.count && one.sum === other.sum
+
+export const addChecksums = (one: Checksum = noRows, other: Checksum = noRows): Checksum => ({
+  count: one.count + other.count,
+  sum: one.sum + other.sum,
+})
 
 const hash = textHash()
 
@@ -185,20 +179,33 @@ export function* checksum(dialect: Dialect, selection: Selection): Steps<Checksu
   return (yield* checksumOfEach(dialect, [selection]))[0] ?? noRows
 }
 
+/** In statements of a limited length. @param suffix ends each, as `ON CONFLICT` does. */
 export function* insertTuples(
   dialect: Dialect,
   selection: Selection,
-  tuples: readonly Tuple[],
+  tuples: readonly string[],
   suffix = '',
 ): Steps<void> {
-  let [batch, length] = [[] as string[], 0]
-  for (const [at, { text }] of tuples.entries()) {
-    batch.push(text)
-    length += text.length
-    if (at < tuples.length - 1 && length + (tuples[at + 1]?.text.length ?? 0) < insertLengthMax)
-      continue
-    yield* query(insertSql(dialect, selection, batch) + suffix)
-    ;[batch, length] = [[], 0]
+  let batch: string[] = []
+  let length = 0
+  for (const tuple of tuples) {
+    if (batch.length > 0 && length + tuple.length >= insertLengthMax) {
+      yield* query(insertSql(dialect, selection, batch) + suffix)
+      batch = []
+      length = 0
+    }
+    batch.push(tuple)
+    length += tuple.length
+  }
+  if (batch.length > 0) yield* query(insertSql(dialect, selection, batch) + suffix)
+}
+
+/** Postgres checks foreign keys at the end of a statement, so one statement can write rows that refer to each other. */
+export function* runTogether({ dialect }: Shard, statements: readonly string[]): Steps<void> {
+  if (dialect.name !== 'postgres') {
+    for (const text of statements) yield* query(text)
+  } else if (statements.length > 0) {
+    yield* query(`WITH ${statements.map((text, at) => `holdfast_${at} AS (${text})`)} SELECT 1`)
   }
 }
 
@@ -218,55 +225,4 @@ export function* deletePage(
     sqlite: `DELETE FROM ${table} WHERE (${columns}) IN (SELECT ${columns} ${some})`,
   }[dialect.name]
   return (yield { text, values: [] }).changed
-}
-
-/** A walk through a selection, in chunks that are ranges of `cursor`. */
-export interface Walk {
-  readonly whole: Selection
-  readonly cursor: readonly Field[]
-  readonly rowsMax: number
-  after: readonly string[] | undefined
-  /** The row count of the next chunk, which adapts to the size of the rows. */
-  rows: number
-  isDone: boolean
-}
-
-export const startWalk = (
-  whole: Selection,
-  cursor: readonly Field[],
-  rowsMax: number = pageRowsMax,
-): Walk => ({
-  whole,
-  cursor,
-  rowsMax,
-  after: undefined,
-  rows: 1_000,
-  isDone: false,
-})
-
-/** Advances the walk by at most a page. The last chunk has no upper bound, and may be empty. */
-export function* nextChunk(dialect: Dialect, walk: Walk): Steps<Selection> {
-  const { whole, cursor, after } = walk
-  const columns = cursor.map(({ name }) => dialect.quote(name))
-  const rest = after
-    ? `${whole.where} AND ${boundCondition(dialect, cursor, after, '>')}`
-    : whole.where
-  for (;;) {
-    const [last] =
-      yield* query(`SELECT ${cursor.map((field, at) => `${tupleSql(dialect, [field])} AS part_${at}`)} FROM
-      (SELECT ${columns.map((column) => `${column} AS ${column}`)} FROM ${whole.table} WHERE ${rest}
-        ORDER BY ${columns} LIMIT 1 OFFSET ${walk.rows - 1}) AS found`)
-    const bound =
-      last && cursor.map((_, at) => escapeForCondition(dialect, textOf(last[`part_${at}`])))
-    const chunk = {
-      ...whole,
-      where: bound ? `${rest} AND ${boundCondition(dialect, cursor, bound, '<=')}` : rest,
-    }
-    const [filled, rows] = [yield* measure(dialect, [chunk], walk.rowsMax), walk.rows]
-    walk.rows = Math.max(1, Math.min(4 * rows, Math.floor((0.8 * rows) / filled)))
-    if (filled > 1 && rows > 1) continue
-    walk.after = bound
-    walk.isDone = bound === undefined
-    return chunk
-  }
 }

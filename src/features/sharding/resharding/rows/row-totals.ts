@@ -5,17 +5,19 @@
  *
  * They are rows of `holdfast_shard_copied` under scopes of their own, with the number in place of the bucket.
  */
+
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
 import type { Statement } from '../../database/dialects.ts'
+import { placeholders } from '../../database/literals.ts'
 import { logKeys } from '../../database/ownership.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
-import { queryEach } from '../schema/engine.ts'
+import { queryEach } from '../../database/shard.ts'
 import { columnList, type Side, shardedName } from '../schema/schema.ts'
 import { selectKeys } from './copy.ts'
-import { keyColumns, type Layout, type Selection } from './row-sql.ts'
-import { type Checksum, checksums, noRows } from './row-steps.ts'
+import { keyColumns, keyTextSql, type Layout, type Selection } from './row-sql.ts'
+import { addChecksums, type Checksum, checksums, noRows } from './row-steps.ts'
 
 /** One for each table and key that has rows. */
 export interface RowCount {
@@ -39,7 +41,6 @@ const sumMask = 2 ** sumBits - 1
 const hash = textHash()
 const countScope = ({ scope }: Shard): string => `${scope} rows`
 const digestScope = ({ scope }: Shard): string => `${scope} sums`
-const placeholders = (keys: readonly string[]): string => keys.map(() => '?').join()
 
 export const countOf = (counts: readonly RowCount[], key: string): number =>
   counts.reduce((sum, one) => (one.key === key ? sum + one.count : sum), 0)
@@ -99,14 +100,11 @@ export function* tally(side: Side, layout: Layout, selections: readonly Selectio
     const fields = selection.fields
       .filter(({ name }) => isStable(name))
       .sort((one, other) => (one.name < other.name ? -1 : 1))
-    return { ...selection, fields, label: dialect.keyText(keyColumns(dialect, layout, table)) }
+    return { ...selection, fields, label: keyTextSql(dialect, layout, table) }
   })
   const sums = new Map<string, Checksum>()
   for (const byKey of yield* checksums(dialect, stable)) {
-    for (const [key, { count, sum }] of byKey) {
-      const known = sums.get(key) ?? noRows
-      sums.set(key, { count: known.count + count, sum: known.sum + sum })
-    }
+    for (const [key, sum] of byKey) sums.set(key, addChecksums(sums.get(key), sum))
   }
   return sums
 }
@@ -116,11 +114,11 @@ export function addRows(
   added: Checksum = noRows,
   removed: Checksum = noRows,
 ): Total {
+  const newCount = count + added.count - removed.count
+  if (digest === undefined) return { count: newCount, digest }
+  // The sum wraps around within its half.
   const change = Number(BigInt.asUintN(sumBits, added.sum - removed.sum))
-  return {
-    count: count + added.count - removed.count,
-    digest: digest === undefined ? undefined : (digest & ~sumMask) | ((digest + change) & sumMask),
-  }
+  return { count: newCount, digest: (digest & ~sumMask) | ((digest + change) & sumMask) }
 }
 
 /** Other columns or counts prove nothing: a migration or a cascade may have changed them. */
@@ -158,7 +156,8 @@ export const forgetTotals = (shard: Shard, keys: readonly string[]): Statement =
 
 export function* saveTotals(shard: Shard, keys: readonly string[], totals: Totals): Steps<void> {
   yield forgetTotals(shard, keys)
-  const [counts, digests] = [new Map<string, number>(), new Map<string, number>()]
+  const counts = new Map<string, number>()
+  const digests = new Map<string, number>()
   for (const [key, total] of totals) {
     if (total !== undefined) counts.set(key, total.count)
     if (total?.digest !== undefined) digests.set(key, total.digest)
@@ -182,6 +181,7 @@ export function* updateTotals(
 }
 
 /**
+ * Checks that this database has no more rows of these keys than the mover has copied.
  * @param counts the present ones, if the caller has them.
  * @returns the number of rows, if it has counted those of all keys.
  * @throws {ConfigurationError}
@@ -202,14 +202,17 @@ export function* requireOnlyCopies(
     shard.scope,
     ...keys,
   )
+  // A key that is not listed has no copies. One that is listed without a count is half written, and cannot be checked.
   const copied = new Map(rows.map((row) => [textOf(row.shard_key), row.count]))
-  const known = keys.filter((key) => copied.get(key) !== null)
-  if (known.length === 0) return undefined
-  const present = counts ?? (yield* countRows(side, layout, known))
-  const stray = known.find((key) => countOf(present, key) > Number(copied.get(key) ?? 0))
-  const total = present.reduce((sum, { count }) => sum + count, 0)
-  if (stray === undefined) return known.length === keys.length ? total : undefined
-  const tables = present.flatMap(({ table, key }) => (key === stray ? table : []))
+  const checkable = keys.filter((key) => copied.get(key) !== null)
+  if (checkable.length === 0) return undefined
+  const present = counts ?? (yield* countRows(side, layout, checkable))
+  const stray = checkable.find((key) => countOf(present, key) > Number(copied.get(key) ?? 0))
+  if (stray === undefined) {
+    if (checkable.length < keys.length) return undefined
+    return present.reduce((sum, { count }) => sum + count, 0)
+  }
+  const tables = present.filter(({ key }) => key === stray).map(({ table }) => table)
   throw new ConfigurationError(
     `"${shard.name}" has rows of the key "${stray}" that were written outside its shard(key), and that the resharding did not copy; insert them through shard(key), and delete them from ${tables.join(' or ')} there`,
   )

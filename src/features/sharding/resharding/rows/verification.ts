@@ -3,16 +3,17 @@
  * in a log may differ, because it is copied and compared again. Any other difference comes from a write that
  * bypassed `shard(key)`, or from a trigger at the target. It is repaired, and everything is compared once more.
  */
+
 import { CorruptDataError, outcomeOf } from '../../../../core/errors/errors.ts'
-import { logKeys } from '../../database/ownership.ts'
+import { placeholders } from '../../database/literals.ts'
 import type { Steps } from '../../database/shard.ts'
-import { statements } from '../schema/engine.ts'
+import { statements } from '../../database/shard.ts'
 import type { Side } from '../schema/schema.ts'
-import { type CopyContext, pageKeysMax, read, selectKeys } from './copy.ts'
+import { type CopyContext, logWholeKeys, pageKeysMax, read, selectKeys } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
 import { fitKeysToPage, synchronizeLargeKey } from './row-copy.ts'
 import { copyLoggedRows, findKeysWithEvents } from './row-events.ts'
-import { keyColumns } from './row-sql.ts'
+import { keyTextSql } from './row-sql.ts'
 import { type Checksum, checksums, isSameChecksum, measure } from './row-steps.ts'
 
 const roundsMax = 3
@@ -27,25 +28,17 @@ function* readChecksums(
   keys: readonly string[],
 ): Steps<Sums | undefined> {
   const { dialect } = side.shard
-  const tables = [...copy.tables.keys()].map(
-    (table) => [table, selectKeys(copy.source, copy, table, keys)] as const,
-  )
-  if (
-    side === copy.target &&
-    (yield* measure(
-      dialect,
-      tables.map(([, selection]) => selection),
-    )) >= 2
-  )
-    return undefined
-  const sums = yield* checksums(
-    dialect,
-    tables.map(([table, selection]) => ({
-      ...selection,
-      label: dialect.keyText(keyColumns(dialect, copy, table)),
-    })),
-  )
-  return new Map(tables.map(([table], at) => [table, sums[at] ?? new Map()]))
+  const tables = [...copy.tables.keys()]
+  const selections = tables.map((table) => ({
+    ...selectKeys(copy.source, copy, table, keys),
+    label: keyTextSql(dialect, copy, table),
+  }))
+  if (side === copy.target) {
+    const pages = yield* measure(dialect, selections)
+    if (pages >= 2) return undefined
+  }
+  const sums = yield* checksums(dialect, selections)
+  return new Map(tables.map((table, at) => [table, sums[at] ?? new Map()]))
 }
 
 interface Page {
@@ -68,8 +61,9 @@ function* readSource(copy: CopyContext, after: string): Steps<Page | undefined> 
     copy,
     rows.map((row) => String(row.shard_key)),
   )
-  for (const end of ['referring', 'referred'] as const)
-    yield* requireSameKey(source, copy, findLooseKeys(source, copy), end, keys)
+  const looseKeys = findLooseKeys(source.schema.foreignKeys, copy.tables)
+  yield* requireSameKey(source, copy, looseKeys, 'referring', keys)
+  yield* requireSameKey(source, copy, looseKeys, 'referred', keys)
   const isLast = rows.length < pageKeysMax && keys.length === rows.length
   return {
     keys,
@@ -85,79 +79,85 @@ async function findLogged(
 ): Promise<string[]> {
   const { run, sql, scope } = source.shard
   const text = `SELECT DISTINCT shard_key FROM holdfast_shard_change
-    WHERE scope = ? AND bucket IN (${buckets}) AND shard_key IN (${keys.map(() => '?')})`
+    WHERE scope = ? AND bucket IN (${buckets}) AND shard_key IN (${placeholders(keys)})`
   return (await run(sql(text, scope, ...keys))).rows.map((row) => String(row.shard_key))
 }
 
-/** Has the keys copied whole again. */
-function log(
-  { source: { shard }, bucketOfKey }: CopyContext,
-  keys: readonly string[],
-): Promise<void> {
-  const buckets = new Map(keys.map((key) => [key, bucketOfKey(key)]))
-  return shard.write(statements(logKeys(shard, 'change', buckets)))
+const copyAgain = (copy: CopyContext, keys: readonly string[]): Promise<void> =>
+  copy.source.shard.write(statements(logWholeKeys(copy, keys)))
+
+/** Rows that differ although their key was not written. */
+interface Difference {
+  readonly key: string
+  readonly table: string
 }
 
-/** The pass repairs what differs at once. @returns a table that differed although the key was not written. */
-async function compareLarge(copy: CopyContext, key: string): Promise<string | undefined> {
-  if ((await findLogged(copy, [key])).length > 0) return undefined
-  const table = await synchronizeLargeKey(copy, key).catch(async (error: unknown) => {
+/** The pass repairs what differs at once. */
+async function compareLarge(copy: CopyContext, key: string): Promise<Difference | undefined> {
+  const pending = await findLogged(copy, [key])
+  if (pending.length > 0) return undefined
+  let table: string | undefined
+  try {
+    table = await synchronizeLargeKey(copy, key)
+  } catch (error) {
     if (outcomeOf(error) !== 'invalid') throw error
     // The catch-up repeats the pass, and reports the error unless a write has caused it.
-    await log(copy, [key])
-    return undefined
-  })
+    await copyAgain(copy, [key])
+  }
   const written = [...(await findLogged(copy, [key])), ...(await findKeysWithEvents(copy, [key]))]
-  return written.length === 0 ? table : undefined
+  if (table === undefined || written.length > 0) return undefined
+  return { key, table }
 }
 
-/** Logs the keys that differ. @returns one that differs although it was not written, and its table. */
+/** Has the keys that differ copied again. */
 async function compareSmall(
   copy: CopyContext,
   keys: readonly string[],
   sums: Sums,
-): Promise<[string, string] | undefined> {
+): Promise<Difference | undefined> {
   const targetSums = await read(copy.target, readChecksums(copy, copy.target, keys))
-  const differing = new Map<string, string>()
+  const isEqual = (table: string, key: string): boolean =>
+    targetSums !== undefined &&
+    isSameChecksum(sums.get(table)?.get(key), targetSums.get(table)?.get(key))
+  const differing = new Map<string, Difference>()
   for (const key of keys) {
-    for (const [table, atSource] of sums) {
-      if (targetSums && isSameChecksum(atSource.get(key), targetSums.get(table)?.get(key))) continue
-      if (!differing.has(key)) differing.set(key, table)
-    }
+    const table = [...sums.keys()].find((one) => !isEqual(one, key))
+    if (table !== undefined) differing.set(key, { key, table })
   }
   if (differing.size === 0) return undefined
   for (const key of await findLogged(copy, [...differing.keys()])) differing.delete(key)
-  if (differing.size > 0) await log(copy, [...differing.keys()])
+  if (differing.size > 0) await copyAgain(copy, [...differing.keys()])
   for (const key of await findKeysWithEvents(copy, [...differing.keys()])) differing.delete(key)
-  return [...differing].at(-1)
+  return [...differing.values()].at(-1)
 }
 
-/** @returns rows that differ although their key was not written. */
-async function compareAll(copy: CopyContext): Promise<string | undefined> {
-  let unexplained: string | undefined
-  for (let after: string | undefined = ''; after !== undefined; ) {
+/** Compares all keys that have been copied. @returns the last difference. */
+async function compareAll(copy: CopyContext): Promise<Difference | undefined> {
+  let last: Difference | undefined
+  let after = ''
+  for (;;) {
     await copyLoggedRows(copy)
-    const page: Page | undefined = await read(copy.source, readSource(copy, after))
-    if (page === undefined) break
-    const { keys, sums }: Page = page
-    const [key, table] = sums
-      ? ((await compareSmall(copy, keys, sums)) ?? [])
-      : [keys[0], await compareLarge(copy, keys[0] ?? '')]
-    if (table !== undefined) unexplained = `rows of the key "${key}" in ${table}`
-    after = page.isLast ? undefined : keys.at(-1)
-    if (after !== undefined) await copy.throttle(false)
+    const page = await read(copy.source, readSource(copy, after))
+    if (page === undefined) return last
+    const { keys, sums } = page
+    const difference = sums
+      ? await compareSmall(copy, keys, sums)
+      : await compareLarge(copy, keys[0] ?? '')
+    last = difference ?? last
+    if (page.isLast) return last
+    after = keys.at(-1) ?? ''
+    await copy.throttle(false)
   }
-  return unexplained
 }
 
 /** @param catchUp copies what the log names. @throws {CorruptDataError} differences keep appearing. */
 export async function verify(copy: CopyContext, catchUp: () => Promise<void>): Promise<void> {
   for (let round = 1; ; round++) {
-    const unexplained = await compareAll(copy)
-    if (unexplained === undefined) return
+    const difference = await compareAll(copy)
+    if (difference === undefined) return
     if (round === roundsMax) {
       throw new CorruptDataError(
-        `"${copy.source.shard.name}" and "${copy.target.shard.name}" keep differing in ${unexplained}; expected every write to go through shard(key), and to touch only that key`,
+        `"${copy.source.shard.name}" and "${copy.target.shard.name}" keep differing in rows of the key "${difference.key}" in ${difference.table}; expected every write to go through shard(key), and to touch only that key`,
       )
     }
     await catchUp()

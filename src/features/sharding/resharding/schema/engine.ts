@@ -1,9 +1,11 @@
 /**
  * What the mover knows about the schema of one database, and what each engine has to tell it.
  */
+
 import type { Catalog, Tables } from '../../database/catalog.ts'
-import type { Row, Statement } from '../../database/dialects.ts'
+import type { Row } from '../../database/dialects.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { groupBy } from '../../sql/list.ts'
 
 export interface ForeignKey {
   /** Both are quoted names. At least one of them is a sharded table. */
@@ -70,41 +72,6 @@ export interface Engine {
     work: (isEnforced: boolean) => Steps<Result>,
     updated?: readonly string[],
   ): Steps<Result>
-}
-
-/** The text is sent as it is, so it may contain the user's values as literals. */
-export function* query(text: string): Steps<readonly Row[]> {
-  return (yield { text, values: [] }).rows
-}
-
-export function* statements(...all: readonly Statement[]): Steps<void> {
-  for (const statement of all) yield statement
-}
-
-/** SQLite allows no more in a union. */
-const branchesMax = 500
-
-/** Runs queries with the same columns in one round trip, and returns the rows of each. */
-export function* queryEach(selects: readonly string[]): Steps<Row[][]> {
-  const results = selects.map((): Row[] => [])
-  const branches = selects.map(
-    (select, at) => `SELECT ${at} AS branch, found.* FROM (${select}) AS found`,
-  )
-  for (let at = 0; at < branches.length; at += branchesMax) {
-    for (const row of yield* query(branches.slice(at, at + branchesMax).join(' UNION ALL ')))
-      results[Number(row.branch)]?.push(row)
-  }
-  return results
-}
-
-/** Names of sharded tables have only word characters. */
-export const quoteNames = (tables: Iterable<string>): string =>
-  [...tables].map((name) => `'${name}'`).join()
-
-export function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => string): Item[][] {
-  const groups = new Map<string, Item[]>()
-  for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item])
-  return [...groups.values()]
 }
 
 /** @param triggers each with a time such as `AFTER INSERT`. Those of one time are numbered, so a missing one shows. */

@@ -3,19 +3,15 @@
  * mover repairs what they do to sharded tables, and `check()` refuses those whose effect it cannot repair. A trigger can test
  * `@holdfast_resharding` to skip itself.
  */
+
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Catalog, Tables } from '../../database/catalog.ts'
 import type { Row } from '../../database/dialects.ts'
+import { quoteNames } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
-import {
-  type Engine,
-  type EngineSchema,
-  groupBy,
-  isAboutKeyOnly,
-  query,
-  quoteNames,
-  triggerTraits,
-} from './engine.ts'
+import { query } from '../../database/shard.ts'
+import { groupBy } from '../../sql/list.ts'
+import { type Engine, type EngineSchema, isAboutKeyOnly, triggerTraits } from './engine.ts'
 
 type Texts = Readonly<Record<string, string>>
 

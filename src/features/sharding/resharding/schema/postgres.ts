@@ -3,11 +3,13 @@
  * triggers, rules and foreign keys. Without that privilege, the owner of a table disables its triggers inside the transaction,
  * which no other session sees, and foreign keys stay enforced.
  */
+
 import { ConfigurationError, outcomeOf } from '../../../../core/errors/errors.ts'
 import type { Catalog, Tables } from '../../database/catalog.ts'
 import type { Row } from '../../database/dialects.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
-import { type Engine, type EngineSchema, isAboutKeyOnly, query, triggerTraits } from './engine.ts'
+import { query } from '../../database/shard.ts'
+import { type Engine, type EngineSchema, isAboutKeyOnly, triggerTraits } from './engine.ts'
 
 const settings = `SET LOCAL row_security = off; SET LOCAL timezone = 'UTC'; SET LOCAL extra_float_digits = 3;
   SET LOCAL datestyle = 'ISO, YMD'; SET LOCAL intervalstyle = postgres; SET LOCAL bytea_output = hex; SET LOCAL jit = off`

@@ -2,19 +2,20 @@
  * The mover on SQLite. It drops the triggers of the sharded tables and creates them again in the same transaction, so no
  * other statement runs without them. Triggers that maintain a virtual table, such as a full-text index, stay.
  */
+
 import type { Database } from '../../../../core/ports/transaction.ts'
 import { runSync, type SyncSqlite } from '../../../../core/runtime/sqlite/sqlite.ts'
 import { sqlCode } from '../../../../core/runtime/text/sql-lexer.ts'
 import type { Catalog, Tables } from '../../database/catalog.ts'
+import { quoteNames } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import { query } from '../../database/shard.ts'
+import { groupBy } from '../../sql/list.ts'
 import {
   type Engine,
   type EngineSchema,
   type ForeignKey,
-  groupBy,
   isAboutKeyOnly,
-  query,
-  quoteNames,
   triggerTraits,
 } from './engine.ts'
 
@@ -30,9 +31,11 @@ function extractChecks(definition: string): string[] {
   const text = sqlCode(definition, 'sqlite', 'string', 'name')
   const code = sqlCode(definition, 'sqlite')
   return [...code.matchAll(/\bcheck\s*\(/gi)].map(({ index, 0: opening }) => {
-    let [end, depth] = [index + opening.length, 1]
-    for (; depth > 0 && end < text.length; end++)
-      depth += Number(code[end] === '(') - Number(code[end] === ')')
+    let end = index + opening.length
+    for (let depth = 1; depth > 0 && end < text.length; end++) {
+      if (code[end] === '(') depth += 1
+      if (code[end] === ')') depth -= 1
+    }
     return normalizeSql(text.slice(index, end))
   })
 }

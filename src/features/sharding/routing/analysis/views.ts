@@ -4,9 +4,16 @@
  *     SELECT * FROM live_pages WHERE user_id = 7
  *       → SELECT * FROM (SELECT id, user_id FROM pages WHERE NOT deleted) AS live_pages WHERE user_id = 7
  */
+
 import { render } from '../../sql/syntax/render.ts'
-import type { Edit, ParsedStatement, Query, TableReference } from '../../sql/syntax/tree.ts'
-import { descendants } from '../../sql/syntax/walk.ts'
+import type {
+  Edit,
+  Identifier,
+  ParsedStatement,
+  Query,
+  TableReference,
+} from '../../sql/syntax/tree.ts'
+import { descendants, type SyntaxNode } from '../../sql/syntax/walk.ts'
 import type { Plan } from '../plan.ts'
 
 export interface ViewDefinition {
@@ -21,12 +28,15 @@ export interface ViewDefinition {
 const edited = (text: string, edits: readonly Edit[]): string =>
   render({ text, parameters: [] }, [], edits).text
 
+function databaseAndTable(node: SyntaxNode): readonly (Identifier | undefined)[] {
+  if (node.kind === 'table') return [node.schema, node.name]
+  return node.kind === 'column' && node.path.length === 3 ? node.path : []
+}
+
 /** Each shard has another name for its database. */
 function withoutDatabase({ query: { text, tree }, database }: ViewDefinition): string {
   const edits = descendants(tree).flatMap((node) => {
-    const isColumn = node.kind === 'column' && node.path.length === 3
-    const [first, second] =
-      node.kind === 'table' ? [node.schema, node.name] : isColumn ? node.path : []
+    const [first, second] = databaseAndTable(node)
     const isQualified = first && second && first.name === database
     return isQualified ? { start: first.start, end: second.start, text: '' } : []
   })

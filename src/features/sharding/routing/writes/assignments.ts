@@ -53,11 +53,9 @@ export function requireSameKeys(
       const { role, names, kinds, present } = roles.find((one) => one.names.includes(name)) ?? {}
       if (names === undefined) continue
       const node = fieldsOf(value.expression)[position] ?? value.expression
-      if (
-        isProposed(schema, write, node, name) ||
-        proof.areEqual([plan.terms.get(node)], termsOf(source, [name]))
-      )
-        continue
+      if (isProposed(schema, write, node, name)) continue
+      const isOwnValue = proof.areEqual([plan.terms.get(node)], termsOf(source, [name]))
+      if (isOwnValue) continue
       const at = names.indexOf(name)
       const kind = kinds?.[at] as KeyKind
       const part = storedPart(constantOf(node, request.values, kind), kind)

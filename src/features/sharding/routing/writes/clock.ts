@@ -23,7 +23,8 @@ async function mysqlEdits(
   if (!restoreWith) return []
   const text =
     "SELECT CONCAT(@@timestamp) /*M! , 'yes' FROM DUAL WHERE @@secure_timestamp = 'NO' */"
-  const [[seconds, isMariadb] = []] = textRows(access, await send({ text, values: [] }))
+  const [row = []] = textRows(access, await send({ text, values: [] }))
+  const [seconds, isMariadb] = row
   if (isMariadb) return [insertAt(0, `/*M! SET STATEMENT timestamp = ${seconds} FOR */ `)]
   const start = write.with?.end ?? write.start
   const [keyword, hints] = /^\s*\w+(\s*\/\*\+)?/.exec(plan.statement.text.slice(start)) ?? []
@@ -48,14 +49,11 @@ async function postgresEdits(
       `format('%L::%s', to_json(${text}) #>> '{}', pg_typeof(${text})) AS holdfast_${at}`,
   )
   const [literals = []] = textRows(access, await send({ text: `SELECT ${outputs}`, values: [] }))
-  const operands = literals.map((literal) => `(${literal})`)
   return calls.map((call) => {
-    const at = texts.indexOf(written(call))
+    const literal = literals[texts.indexOf(written(call))]
     const isOutput = returning.some(({ start }) => start <= call.start)
-    return replace(
-      call,
-      isOutput ? `(SELECT ${literals[at]} AS "${call.name}")` : `${operands[at]}`,
-    )
+    // The subquery keeps the name that the call would give to its column.
+    return replace(call, isOutput ? `(SELECT ${literal} AS "${call.name}")` : `(${literal})`)
   })
 }
 
@@ -74,17 +72,16 @@ export function clockEdits(
 ): Promise<Edit[]> | Edit[] {
   const { isPostgres, catalog } = call.plan.schema
   const { send } = targets.at(-1) as WriteTarget
-  const calls = descendants(write).filter(isClock)
+  const hasCalls = descendants(write).some(isClock)
   const hasDefault = catalog.timestamped.has(write.table.name.name)
-  if (!isPostgres)
-    return calls[0] || (hasDefault && write.kind !== 'delete')
-      ? mysqlEdits(call, write, targets)
-      : []
+  if (!isPostgres) {
+    const readsClock = hasCalls || (hasDefault && write.kind !== 'delete')
+    return readsClock ? mysqlEdits(call, write, targets) : []
+  }
   // Postgres cannot be told the time. Defaults and the transaction's other statements would disagree with a literal.
   const usesDefaults =
     write.kind === 'insert' || write.assignments.some(({ value }) => isDefault(value))
   const isShared = !call.access.isAutocommit || (hasDefault && usesDefaults)
-  return calls[0] && targets[1] && !isShared
-    ? postgresEdits(call, write, allClocks(write), send)
-    : []
+  if (!hasCalls || targets.length < 2 || isShared) return []
+  return postgresEdits(call, write, allClocks(write), send)
 }

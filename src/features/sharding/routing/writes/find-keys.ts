@@ -11,7 +11,7 @@ import type { ShardView } from '../../map/router.ts'
 import { canonicalKey, keySeparator } from '../../map/shard-key.ts'
 import type { SqlRequest } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
-import type { Edit, Select, UpdateOrDelete, Write } from '../../sql/syntax/tree.ts'
+import type { Edit, Select, Span, UpdateOrDelete, Write } from '../../sql/syntax/tree.ts'
 import { joinedItems } from '../../sql/syntax/walk.ts'
 import { hasVolatile } from '../../sql/volatile.ts'
 import {
@@ -128,12 +128,13 @@ export async function findKeys(call: RoutedCall, route: FindKeysRoute): Promise<
   const keys = rows.flatMap(([text]) =>
     text ? [canonicalKey(text.split(keySeparator), access.router.kinds)] : [],
   )
-  if (keys.length <= keysMax)
-    return { keys: distinctKeys(keys), isSafeMode: rows.some(([, mode]) => mode) }
-  throw unsupportedSql(
-    `The statement matches rows of more than ${keysMax} shard keys`,
-    'Narrow it, or run it with each()',
-  )
+  if (keys.length > keysMax) {
+    throw unsupportedSql(
+      `The statement matches rows of more than ${keysMax} shard keys`,
+      'Narrow it, or run it with each()',
+    )
+  }
+  return { keys: distinctKeys(keys), isSafeMode: rows.some(([, mode]) => mode) }
 }
 
 /** The primary keys that the statement lists, if they can repeat among its physical tables. */
@@ -151,7 +152,8 @@ export function repeatableIds(
   if (!lookup) return undefined
   const lacks = (key: readonly string[]) => key.some((name) => !lookup.primaryKey.includes(name))
   const spansShards = keys.length > 1 && lacks(schema.shardKey(use.table))
-  return spansShards || (isSplit && lacks(schema.tableKey(use.table))) ? lookup : undefined
+  const spansTables = isSplit && lacks(schema.tableKey(use.table))
+  return spansShards || spansTables ? lookup : undefined
 }
 
 /** A statement that lists primary keys must not change or lock two rows for one. */
@@ -174,17 +176,18 @@ export async function requireDistinctIds(
   const select = (view: ShardView) =>
     compose(call, [`SELECT ${id}`, ...rowsOf(tree)], tableEdits(plan, { ...probe, view }))
   const ids = textRows(access, await queryPrimaries(access, keys, select, access.readUnique)).flat()
-  if (ids.length > (lookup.isList ? new Set(ids).size : 1)) throw repeatedKeyRefusal(plan, lookup)
+  const rowsMax = lookup.isList ? new Set(ids).size : 1
+  if (ids.length > rowsMax) throw repeatedKeyRefusal(plan, lookup)
 }
 
 export function andWhere(tree: Filtered, condition: string): Edit[] {
   const { where, from } = tree
   if (where) return [insertAt(where.start, ' ('), insertAt(where.end, `) AND ${condition} `)]
-  const before =
-    tree.kind === 'select' ? [] : [wholeSpan(tree.table), tree.assignments.at(-1)?.value]
-  return [
-    insertAt(Math.max(...[from, ...before].map((span) => span?.end ?? 0)), ` WHERE ${condition} `),
-  ]
+  // A new WHERE follows the last of these clauses.
+  const clauses: (Span | undefined)[] = [from]
+  if (tree.kind !== 'select') clauses.push(wholeSpan(tree.table), tree.assignments.at(-1)?.value)
+  const end = Math.max(...clauses.map((span) => span?.end ?? 0))
+  return [insertAt(end, ` WHERE ${condition} `)]
 }
 
 /** @param isSafeMode hides the added keys from the optimizer, so that the server judges the statement by its own conditions. */
@@ -198,5 +201,7 @@ export function confine(
   const columns = columnsSql(plan, reference, plan.schema.shardKey(table), naming)
   const condition = amongSql(plan.schema, columns, naming.keys ?? [])
   if (!isSafeMode) return andWhere(tree, condition)
-  return andWhere(tree, naming.keys?.[0] ? `(${condition}) + 0` : `LENGTH(${columns[0]}) < 0`)
+  if (naming.keys?.length) return andWhere(tree, `(${condition}) + 0`)
+  // Never true, which the optimizer cannot tell.
+  return andWhere(tree, `LENGTH(${columns[0]}) < 0`)
 }

@@ -6,12 +6,20 @@
  *       → SELECT holdfast_0::text, holdfast_1::text FROM (SELECT id, user_id FROM carts) AS holdfast_new (…)
  *       → INSERT INTO orders VALUES ('1', '7'), ('2', '8')
  */
+
 import type { SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
 import type { Edit, Insert, Query } from '../../sql/syntax/tree.ts'
 import { insertedColumns } from '../analysis/conditions.ts'
-import { type BoundStatement, compose, type RoutedCall, runWithoutRows, textRows } from '../call.ts'
+import {
+  type BoundStatement,
+  compose,
+  type RoutedCall,
+  runWithoutRows,
+  type TextRow,
+  textRows,
+} from '../call.ts'
 import { insertAt, namesOf, replace, tableEdits } from '../physical.ts'
 import { literalSql } from '../schema.ts'
 import { targetOf } from './find-keys.ts'
@@ -40,33 +48,40 @@ const binaryCasts = ({ request }: RoutedCall, queries: readonly Query[]): Edit[]
     )
     .map(({ end }) => insertAt(end, '::bytea '))
 
+/** The types whose text loses something, each with the condition on the session under which it does. */
 const lossySettings = [
-  [
-    /^(real|double precision|point|line|lseg|box|path|polygon|circle)\b/,
-    "current_setting('extra_float_digits')::int < 1",
-  ],
-  [/^(timestamp.* with time zone|tstz)/, "current_setting('DateStyle') NOT LIKE 'ISO%'"],
-] as const
+  {
+    types: /^(real|double precision|point|line|lseg|box|path|polygon|circle)\b/,
+    condition: "current_setting('extra_float_digits')::int < 1",
+  },
+  {
+    types: /^(timestamp.* with time zone|tstz)/,
+    condition: "current_setting('DateStyle') NOT LIKE 'ISO%'",
+  },
+]
 
 async function requireExactTexts({ access }: RoutedCall, types: readonly string[]): Promise<void> {
-  const tests = lossySettings.flatMap(([affected, test]) =>
-    types.some((type) => affected.test(type)) ? test : [],
-  )
-  const text = `SELECT 1 WHERE ${tests.join(' OR ')}`
-  if (tests[0] && textRows(access, await access.tableless({ text, values: [] }))[0])
+  const relevant = lossySettings.filter((one) => types.some((type) => one.types.test(type)))
+  if (relevant.length === 0) return
+  const text = `SELECT 1 WHERE ${relevant.map(({ condition }) => condition).join(' OR ')}`
+  const result = await access.tableless({ text, values: [] })
+  if (textRows(access, result).length > 0)
     throw unsupportedSql(
       'The selected rows are passed as text, in which these settings change floats or times',
       'First SET extra_float_digits = 1 and DateStyle = ISO',
     )
 }
 
-export async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResult> {
-  const { access, plan, request } = call
+/** Runs the query of the INSERT. @returns its rows as texts, and the number of its columns. */
+async function selectRows(
+  call: RoutedCall,
+  insert: Insert,
+): Promise<{ rows: TextRow[]; columnCount: number }> {
+  const { access, plan } = call
   const { schema } = plan
   const { table } = targetOf(plan, insert)
   const { rowsMax } = access.router.set
   const source = insert.source as Query
-  await checkNewRows(call, insert, [])
   const branches = branchesOf(source)
   const selected = plan.results.get(branches[0] as Query)
   const names = insertedColumns(schema, insert)
@@ -92,6 +107,15 @@ export async function insertSelected(call: RoutedCall, insert: Insert): Promise<
       `The SELECT gives more than ${rowsMax} rows to distribute`,
       'Insert them in batches, or raise rowsMax',
     )
+  return { rows, columnCount: count }
+}
+
+export async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResult> {
+  const { access, plan, request } = call
+  const { schema } = plan
+  const source = insert.source as Query
+  await checkNewRows(call, insert, [])
+  const { rows, columnCount } = await selectRows(call, insert)
   const withSource = (text: string, edits: readonly Edit[] = []) => ({
     ...request,
     ...render(plan.statement, request.values, [replace(source, ` ${text} `), ...edits]),
@@ -102,18 +126,16 @@ export async function insertSelected(call: RoutedCall, insert: Insert): Promise<
       values: request.values,
     })
     const outside = edits.filter(({ start }) => start < source.start || start > source.end)
-    return runWithoutRows(
-      access,
-      withSource(`SELECT ${aliases.map(() => 'NULL')} WHERE false`, outside),
-    )
+    const nulls = Array(columnCount).fill('NULL')
+    return runWithoutRows(access, withSource(`SELECT ${nulls} WHERE false`, outside))
   }
   const tuples = rows.map(
     (row) => `(${row.map((cell) => (cell === null ? 'NULL' : literalSql(schema, cell)))})`,
   )
+  // The WITH stays only if a subquery in a later clause can use it.
   const isNeeded = [...plan.subqueries.keys()].some(
     (node) => node.kind === 'subquery' && node.start > source.end,
   )
-  return call.run(
-    withSource(`VALUES ${tuples}`, insert.with && !isNeeded ? [replace(insert.with, '')] : []),
-  )
+  const edits = insert.with && !isNeeded ? [replace(insert.with, '')] : []
+  return call.run(withSource(`VALUES ${tuples}`, edits))
 }

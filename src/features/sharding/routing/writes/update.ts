@@ -6,6 +6,7 @@
  *       → the same for 8
  */
 
+import { kindOfType } from '../../database/catalog.ts'
 import { dialects } from '../../database/dialects.ts'
 import { canonicalKey, type KeyKind, keySeparator } from '../../map/shard-key.ts'
 import { type TableShards, tableIndex } from '../../map/table-shards.ts'
@@ -17,7 +18,7 @@ import type { Edit, UpdateOrDelete } from '../../sql/syntax/tree.ts'
 import { type BoundStatement, compose, type RoutedCall, separated, textRows } from '../call.ts'
 import { columnsSql, type Naming, namingOf, replace, rewritten, tableEdits } from '../physical.ts'
 import { followsTable, type Plan, type TableUse } from '../plan.ts'
-import { amongSql, kindOfType } from '../schema.ts'
+import { amongSql } from '../schema.ts'
 import { type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'

@@ -1,7 +1,7 @@
 /** Finds the ends of tokens without allocating. It only prepares a long text for the lexers, which have the last word. */
 
-const codeOf = (character: string): number => character.charCodeAt(0)
-const [backslash, singleQuote] = [codeOf('\\'), codeOf("'")]
+const backslash = '\\'.charCodeAt(0)
+const singleQuote = "'".charCodeAt(0)
 
 /** Where a sticky pattern ends, or -1. */
 export function matchEnd(pattern: RegExp, text: string, start: number): number {
@@ -17,6 +17,7 @@ export function quotedEnd(text: string, start: number, hasEscapes: boolean): num
     if (code === backslash && hasEscapes) at++
     if (code !== quote) continue
     if (text.charCodeAt(at + 1) !== quote) return at + 1
+    // A doubled quote stands for one.
     at++
   }
   return -1

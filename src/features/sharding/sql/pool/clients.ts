@@ -150,3 +150,7 @@ const mysql: SqlClient = {
 }
 
 export const sqlClients: Record<'postgres' | 'mysql', SqlClient> = { postgres, mysql }
+
+/** Whether a result of mysql2 has the flag SERVER_STATUS_IN_TRANS of the protocol. */
+export const isInTransaction = (result: SqlResult): boolean =>
+  (Object(result)[0]?.serverStatus & 1) === 1

@@ -23,17 +23,15 @@ function readModes(sql: TokenCursor): Omit<Control, 'action'> {
 
 function readControl(sql: TokenCursor): Control | undefined {
   if (sql.take('set', 'transaction')) return { action: 'set', ...readModes(sql) }
-  if (
-    sql.isPostgres &&
-    (sql.take('set', 'local', 'transaction') || sql.take('set', 'session', 'transaction'))
-  )
-    return { action: 'set', ...readModes(sql) }
+  for (const scope of sql.isPostgres ? ['local', 'session'] : [])
+    if (sql.take('set', scope, 'transaction')) return { action: 'set', ...readModes(sql) }
   if (sql.take('savepoint')) return { action: 'savepoint', savepoint: sql.name().name }
   if (sql.take('release', 'savepoint') || sql.take('release'))
     return { action: 'release', savepoint: sql.name().name }
+  const synonyms = sql.isPostgres ? ['end', 'abort'] : []
   const keyword = sql.take('start', 'transaction')
     ? 'begin'
-    : sql.takeAny('begin', 'commit', 'rollback', ...(sql.isPostgres ? ['end', 'abort'] : []))
+    : sql.takeAny('begin', 'commit', 'rollback', ...synonyms)
   if (!keyword) return undefined
   sql.takeAny('work', 'transaction')
   if (keyword === 'begin') return { action: keyword, ...readModes(sql) }
@@ -59,9 +57,12 @@ function postgresNames(sql: TokenCursor): string[] {
     .path()
     .map(({ name }) => name.toLowerCase())
     .join('.')
-  return [name === 'schema' ? 'search_path' : name === 'names' ? 'client_encoding' : name]
+  if (name === 'schema') return ['search_path']
+  if (name === 'names') return ['client_encoding']
+  return [name]
 }
 
+/** The variables that a SET assigns, or `undefined` if it reaches beyond the session. */
 function mysqlNames(sql: TokenCursor): string[] | undefined {
   if (sql.take('session', 'transaction')) return modeNames(sql, '')
   const names = sql.list(() => {
@@ -77,11 +78,17 @@ function mysqlNames(sql: TokenCursor): string[] | undefined {
   return names.some((name) => isBeyondSession.test(name)) ? undefined : names
 }
 
+const lexingSettings = {
+  postgres: { name: 'standard_conforming_strings', values: /^(of|f|n|0)/i },
+  mysql: {
+    name: 'sql_mode',
+    values: /ansi|no_backslash_escapes|oracle|mssql|postgresql|db2|maxdb/i,
+  },
+}
+
 /** The server must divide a text into the same tokens as the parser. */
 function requireSameLexing(sql: TokenCursor, names: readonly string[]): void {
-  const [name, values] = sql.isPostgres
-    ? ['standard_conforming_strings', /^(of|f|n|0)/i]
-    : ['sql_mode', /ansi|no_backslash_escapes|oracle|mssql|postgresql|db2|maxdb/i]
+  const { name, values } = lexingSettings[sql.isPostgres ? 'postgres' : 'mysql']
   if (names.includes(name) && sql.tokens.some(({ value }) => values.test(value)))
     throw unsupportedSql(
       `This value of ${name} changes the meaning of quotes or backslashes`,
@@ -96,10 +103,12 @@ function commandKind(sql: TokenCursor, keyword: string): Command['kind'] {
   return isShow && !sql.tokens.some(({ key }) => queries.has(key)) ? 'show' : 'other'
 }
 
-const atStatement = (sql: TokenCursor, ahead = 0): boolean =>
-  sql.peek(ahead).key === '('
-    ? atStatement(sql, ahead + 1)
-    : queries.has(sql.peek(ahead).key) || sql.peek(ahead).key === 'values'
+function atStatement(sql: TokenCursor): boolean {
+  let ahead = 0
+  while (sql.peek(ahead).key === '(') ahead += 1
+  const { key } = sql.peek(ahead)
+  return queries.has(key) || key === 'values'
+}
 
 function readPostgresOptions(sql: TokenCursor): Omit<ExplainClause, 'end'> {
   if (!sql.at('(') || atStatement(sql)) {
@@ -148,8 +157,8 @@ export function readCommand(sql: TokenCursor): TransactionControl | Setting | Co
     const isLocal = sql.isPostgres && sql.atAny('local', 'constraints')
     const names = sql.isPostgres ? postgresNames(sql) : mysqlNames(sql)
     requireSameLexing(sql, names ?? [])
-    if (names && !sql.tokens.some(({ key }) => key === 'from' || key === 'table'))
-      return { kind: 'setting', ...span, names, isLocal }
+    const readsTables = sql.tokens.some(({ key }) => key === 'from' || key === 'table')
+    if (names && !readsTables) return { kind: 'setting', ...span, names, isLocal }
   }
   return { kind: commandKind(sql, keyword), ...span, keyword }
 }

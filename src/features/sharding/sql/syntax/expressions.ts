@@ -43,9 +43,9 @@ function nextLevel(sql: Reader): Level | undefined {
   const level = (sql.isPostgres ? postgres : mysql).get(key)
   if (level || type === 'symbol') return level
   if (sql.at('member', 'of') || sql.at('sounds', 'like')) return 'predicate'
-  return type === 'operator' || sql.at('at', 'time', 'zone') || sql.at('operator', '(')
-    ? 'arithmetic'
-    : undefined
+  if (type === 'operator' || sql.at('at', 'time', 'zone') || sql.at('operator', '('))
+    return 'arithmetic'
+  return undefined
 }
 
 const atQuantifier = (sql: Reader) => sql.atAny('any', 'some', 'all') && sql.peek(1).key === '('
@@ -80,9 +80,15 @@ function readIs(sql: Reader, left: Expression): Expression {
 
 function readComparison(sql: Reader, left: Expression): Expression {
   const { key } = sql.next()
-  const plain = key === '=' ? key : key === '<=>' ? 'other' : 'comparison'
-  const quantified = key === '=' && !sql.at('all') ? 'any' : 'other'
-  return operation(atQuantifier(sql) ? quantified : plain, [left, readRight(sql, 'comparison')])
+  const operator = comparisonOperator(sql, key)
+  return operation(operator, [left, readRight(sql, 'comparison')])
+}
+
+/** Only `=` and `= ANY` can restrict a key. Unlike a `comparison`, the `other` forms can hold for a null. */
+function comparisonOperator(sql: Reader, key: string): '=' | 'any' | 'comparison' | 'other' {
+  if (atQuantifier(sql)) return key === '=' && !sql.at('all') ? 'any' : 'other'
+  if (key === '=') return '='
+  return key === '<=>' ? 'other' : 'comparison'
 }
 
 function readPredicate(sql: Reader, left: Expression): Expression {
@@ -98,12 +104,11 @@ function readPredicate(sql: Reader, left: Expression): Expression {
     sql.expect('and')
     return operation('comparison', [left, low, sql.expression(precedence.predicate)])
   }
-  if (
-    !sql.takeAny('like', 'ilike', 'regexp', 'rlike') &&
-    !sql.take('similar', 'to') &&
-    !sql.take('member', 'of')
-  )
-    sql.expect('sounds', 'like')
+  const isTaken =
+    sql.takeAny('like', 'ilike', 'regexp', 'rlike') ||
+    sql.take('similar', 'to') ||
+    sql.take('member', 'of')
+  if (!isTaken) sql.expect('sounds', 'like')
   const operator = atQuantifier(sql) ? 'other' : 'comparison'
   const operands = [left, readRight(sql, 'predicate')]
   if (sql.take('escape')) operands.push(sql.expression(precedence.predicate))
@@ -113,10 +118,16 @@ function readPredicate(sql: Reader, left: Expression): Expression {
 function readPostfix(sql: Reader, operand: Expression): Expression {
   if (sql.take('::')) return { kind: 'cast', operand, type: readType(sql) }
   const operands = [operand]
-  if (sql.next().key === '[') {
-    while (!sql.take(']')) if (!sql.take(':')) operands.push(sql.expression())
-  } else if (sql.take('*')) return operation('fields', operands)
-  else sql.label()
+  const { key } = sql.next()
+  if (key === '[') {
+    // A subscript, or a slice such as `[1:2]`.
+    while (!sql.take(']')) {
+      if (!sql.take(':')) operands.push(sql.expression())
+    }
+    return operation('other', operands)
+  }
+  if (sql.take('*')) return operation('fields', operands)
+  sql.label()
   return operation('other', operands)
 }
 

@@ -19,9 +19,9 @@ export function readAlias(sql: Reader): Identifier | undefined {
     return { name: value, start, end }
   }
   if (isExplicit) return sql.label()
-  return isName(sql.peek()) && !sql.atAny('set', 'returning', 'window', 'offset')
-    ? sql.name()
-    : undefined
+  // These words are not reserved, but begin the next clause.
+  if (!isName(sql.peek()) || sql.atAny('set', 'returning', 'window', 'offset')) return undefined
+  return sql.name()
 }
 
 export function readColumnAliases(sql: Reader): Identifier[] {
@@ -108,7 +108,9 @@ function readFactor(sql: Reader): FromItem {
   if (sql.atAny('lateral', 'current_schema') || sql.at('(', 'values') || atSubquery(sql))
     return readDerived(sql)
   if (sql.at('(')) return readNestedJoin(sql)
-  return sql.peek(sql.peek(1).key === '.' ? 3 : 1).key === '(' ? readDerived(sql) : readTable(sql)
+  const nameTokens = sql.peek(1).key === '.' ? 3 : 1
+  const isCall = sql.peek(nameTokens).key === '('
+  return isCall ? readDerived(sql) : readTable(sql)
 }
 
 const atJoin = (sql: Reader) =>
@@ -124,8 +126,8 @@ function readJoin(sql: Reader, left: FromItem): Join {
   if (sql.isPostgres && side === 'cross')
     return { kind: 'join', type, left, right: readFactor(sql) }
   // Where a condition is required, all joins before it belong to the right side.
-  const right =
-    sql.isPostgres || type !== 'inner' ? sql.nested(() => readJoins(sql)) : readFactor(sql)
+  const needsCondition = sql.isPostgres || type !== 'inner'
+  const right = needsCondition ? sql.nested(() => readJoins(sql)) : readFactor(sql)
   const using = sql.take('using') ? sql.group(() => sql.name()) : undefined
   const on = using || sql.at('on', 'duplicate', 'key') ? undefined : readClause(sql, 'on')
   if (!on && !using && type !== 'inner') sql.fail()

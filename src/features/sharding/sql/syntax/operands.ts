@@ -30,9 +30,8 @@ function readCase(sql: Reader): Expression {
 
 function readArray(sql: Reader): Expression {
   sql.expect('[')
-  const elements = sql.at(']')
-    ? []
-    : sql.list(() => (sql.at('[') ? readArray(sql) : sql.expression()))
+  const readElement = (): Expression => (sql.at('[') ? readArray(sql) : sql.expression())
+  const elements = sql.at(']') ? [] : sql.list(readElement)
   sql.expect(']')
   return operation('array', elements)
 }
@@ -51,6 +50,7 @@ function readPrefixed(sql: Reader): Expression {
 function readPostgresForm(sql: Reader): Expression | undefined {
   if (sql.take('array'))
     return sql.at('[') ? readArray(sql) : operation('other', [readSubquery(sql)])
+  // A literal after the name of its type, such as `date '2024-01-01'`.
   const next = sql.peek(1)
   const hasZone =
     sql.atAny('time', 'timestamp') && sql.peek(3).key === 'zone' && next.key.startsWith('with')
@@ -89,11 +89,10 @@ function readKeywordForm(sql: Reader): Expression | undefined {
     if (isBareCall || reservedCalls.has(key)) return readCall(sql, [sql.label()])
     if (sql.take('cast')) return readCast(sql)
     if (sql.take('exists')) return operation('exists', [readSubquery(sql)])
-    if (sql.take('row'))
-      return operation(
-        'row',
-        sql.group(() => sql.expression()),
-      )
+    if (sql.take('row')) {
+      const cells = sql.group(() => sql.expression())
+      return operation('row', cells)
+    }
   }
   if (isBareCall && sql.take(key))
     return { kind: 'call', start, end, name: key, arguments: [], isDistinct: false, order: [] }

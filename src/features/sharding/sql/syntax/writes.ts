@@ -145,12 +145,12 @@ function readUpdate(sql: Reader): UpdateOrDelete {
   sql.expect('set')
   const assignments = readAssignments(sql)
   const isJoined = targets.items.flatMap(joinedItems).length > 1
-  const table = targetIn(
-    sql,
-    targets,
-    isJoined ? assignments[0]?.columns[0]?.path.at(-2) : undefined,
-  )
-  const from = isJoined ? targets : sql.take('from') ? readFrom(sql) : undefined
+  // In a join of MySQL, the first assignment tells which table is written.
+  const alias = isJoined ? assignments[0]?.columns[0]?.path.at(-2) : undefined
+  const table = targetIn(sql, targets, alias)
+  let from: From | undefined
+  if (isJoined) from = targets
+  else if (sql.take('from')) from = readFrom(sql)
   return { kind: 'update', start, table, assignments, from, ...readFilter(sql) }
 }
 
@@ -158,6 +158,7 @@ function readDelete(sql: Reader): UpdateOrDelete {
   const { start } = sql.next()
   sql.take('quick')
   readOptions(sql)
+  // MySQL has both `DELETE FROM t USING t JOIN u` and `DELETE t FROM t JOIN u`.
   const hasFrom = sql.take('from')
   const target = readTable(sql)
   sql.take('.', '*')

@@ -107,7 +107,8 @@ function entriesSql(search: Search, entries: readonly Entry[]): Parts {
   )
   const rows = entries.map(({ place, values }) => [
     ...[...place.key, ...place.tableKey].map((part, at) => {
-      const [column, literal] = [columns[at], [literalSql(schema, part)]]
+      const column = columns[at]
+      const literal = [literalSql(schema, part)]
       return column ? storedSql(schema, column, literal) : literal
     }),
     ...values.map(({ sql }) => sql),
@@ -130,7 +131,8 @@ function joinSql(
 ): Parts {
   const { plan, index } = search
   const tests = index.elements.map(({ operator }, at) => {
-    const [one, two] = [`other.holdfast_${at}`, `proposed.holdfast_${at}`]
+    const one = `other.holdfast_${at}`
+    const two = `proposed.holdfast_${at}`
     const test = `${one} ${operator} ${two}`
     return index.areNullsEqual ? `(${test} OR ${one} IS NULL AND ${two} IS NULL)` : test
   })
@@ -229,9 +231,9 @@ export async function findClash(
   // A few entries are compared with each other in the query that looks them up.
   if (mayRepeat && (batches.length === 0 || entries.length > size)) batches.unshift([])
   for (const [at, batch] of batches.entries()) {
-    const own = distinctKeys(
-      (batch.length > 0 ? batch : entries.slice(0, 1)).map(({ place }) => place.key),
-    )
+    // An empty batch only compares the entries with each other, which any one database can do.
+    const asking = batch.length > 0 ? batch : entries.slice(0, 1)
+    const own = distinctKeys(asking.map(({ place }) => place.key))
     const isLocal = batch.length === 0 || covers(schema, index, schema.shardKey(use.table))
     const repeated = mayRepeat && at === 0 ? [repeatedSql(search, entriesSql(search, entries))] : []
     const [row] = await queryNewest(call, isLocal ? own : 'all', (view) => [

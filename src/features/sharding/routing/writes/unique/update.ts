@@ -60,7 +60,8 @@ export function toChange(
 function placeOf({ router }: Schema, { table, shards }: TableUse, text: string): Place {
   const kinds = [...router.kinds, ...(router.tableKinds.get(table) ?? [])]
   const parts = canonicalKey(text.split(keySeparator), kinds)
-  const [key, tableKey] = [parts.slice(0, router.kinds.length), parts.slice(router.kinds.length)]
+  const key = parts.slice(0, router.kinds.length)
+  const tableKey = parts.slice(router.kinds.length)
   return { key, tableKey, table: shards?.names[tableIndex(shards, tableKey)] ?? table }
 }
 
@@ -134,16 +135,17 @@ export async function requireUniqueUpdate(
 ): Promise<void> {
   const { plan } = call
   const { schema } = plan
-  const indexes = tree.kind === 'update' ? indexesToCheck(call, targetOf(plan, tree).table) : []
+  if (tree.kind !== 'update') return
+  const indexes = indexesToCheck(call, targetOf(plan, tree).table)
   // A query would choose other random rows.
   if (indexes.length === 0 || hasVolatile(tree.order.map(({ expression }) => expression))) return
   const assigned = await assignedItems(plan, tree.assignments)
-  const sqlOf = (item: Item, column: string) =>
-    descendants(item.expression).every(
+  function sqlOf(item: Item, column: string): Parts | undefined {
+    const canPredict = descendants(item.expression).every(
       (node) => isPredictable(schema, node) && !readsAssigned(schema, assigned, column, node),
     )
-      ? [item]
-      : undefined
+    return canPredict ? [item] : undefined
+  }
   for (const index of indexes) {
     const columns = assignmentsTo(schema, index.inputs, assigned, sqlOf)
     if (!columns) continue

@@ -1,10 +1,11 @@
 /**
  * The values that a write gives to columns, as SQL that other queries can evaluate.
  */
+
 import type { QueryColumn } from '../../../query/logical-catalog.ts'
 import type { IndexInput } from '../../../query/unique-indexes.ts'
 import { loadParser } from '../../../sql/syntax/parser.ts'
-import type { Assignment, Insert, Item, Select } from '../../../sql/syntax/tree.ts'
+import type { Assignment, Expression, Insert, Item, Select } from '../../../sql/syntax/tree.ts'
 import { cellAt, descendants, type SyntaxNode } from '../../../sql/syntax/walk.ts'
 import { isVolatile } from '../../../sql/volatile.ts'
 import { fieldsOf, insertedColumns } from '../../analysis/conditions.ts'
@@ -81,6 +82,12 @@ export const cellOf = (
   column: string,
 ): Item | undefined => cellAt(row, insertedColumns(schema, insert).indexOf(schema.fold(column)))
 
+function isKnownNull(source: Item | string, values: readonly unknown[]): boolean {
+  if (typeof source === 'string') return source === 'NULL'
+  const constant = constantOf(source.expression, values, 'text')
+  return constant === null || constant === undefined
+}
+
 /**
  * The values that an INSERT proposes for these columns.
  * @param accepts whether a query may evaluate this part of a cell.
@@ -109,10 +116,7 @@ export function proposedValues(
   for (const column of columns) {
     const source = sourceOf(column)
     if (source === undefined) continue
-    const isNull =
-      typeof source === 'string'
-        ? source === 'NULL'
-        : (constantOf(source.expression, request.values, 'text') ?? null) === null
+    const isNull = isKnownNull(source, request.values)
     values.set(column.name, { sql: storedSql(schema, column, [source]), isNull })
   }
   return values
@@ -130,13 +134,13 @@ async function splitRow({ statement }: Plan, row: Item): Promise<Item[]> {
   const offset = start + opening.length - keyword.length
   const { outputs } = (parsed as { readonly tree: Select }).tree
   // Further parentheses enclose the whole row.
-  if (outputs.length !== fieldsOf(expression).length) return []
-  return fieldsOf(expression).flatMap((field, at) => {
-    const output = outputs[at]
-    return output
-      ? { start: output.start + offset, end: output.end + offset, expression: field }
-      : []
-  })
+  const fields = fieldsOf(expression)
+  if (outputs.length !== fields.length) return []
+  return outputs.map((output, at) => ({
+    start: output.start + offset,
+    end: output.end + offset,
+    expression: fields[at] as Expression,
+  }))
 }
 
 /**
@@ -154,7 +158,8 @@ export async function assignedItems(
     const fields = isList ? await splitRow(plan, value) : [value]
     for (const [at, { path }] of columns.entries()) {
       const name = plan.schema.fold(path.at(-1)?.name ?? '')
-      items.set(name, before.includes('[') || items.has(name) ? undefined : fields[at])
+      const isPartial = before.includes('[') || items.has(name)
+      items.set(name, isPartial ? undefined : fields[at])
     }
   }
   return items
