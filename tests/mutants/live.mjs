@@ -3,7 +3,7 @@
 import { backups } from './backups.mjs'
 import { blindDrivers } from './blind-drivers.mjs'
 import { onReplicas } from './replicas.mjs'
-import { poolCommits } from './shards.mjs'
+import { pauses, poolCommits } from './shards.mjs'
 
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 
@@ -236,4 +236,5 @@ export const live = [
   ...backups,
   ...blindDrivers,
   ...poolCommits,
+  ...pauses,
 ]

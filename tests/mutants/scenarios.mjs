@@ -175,6 +175,7 @@ export const scenarios = {
   postgresLogs: test('tests/drivers/postgres/logs/logs.live.test.ts', 'over pg'),
   splitBrain: test('tests/features/recovery/replication/split-brain.long.test.ts', ''),
   poolFaults: test('tests/features/sharding/pool/faults/postgres.live.test.ts', ''),
+  reshardingPause: test('tests/features/sharding/resharding/busy.live.test.ts', 'each log'),
   splitting: test('tests/features/sharding/read-write-split/split.live.test.ts', 'RW-2'),
   postgresRates: test('tests/drivers/postgres/rates/rates.live.test.ts', 'over pg'),
   postgresBusyPool: test(

@@ -11,7 +11,27 @@ const mutant = (id, file, from, to, breaks) => ({
 const onPlans = (...fields) => ({ ...mutant(...fields), scenario: 'poolPlans' })
 const onFaults = (...fields) => ({ ...mutant(...fields), scenario: 'poolFaults' })
 
+const onPause = (...fields) => ({ ...mutant(...fields), scenario: 'reshardingPause' })
+
 /** These need Postgres: see `live.mjs`. */
+export const pauses = [
+  onPause(
+    'pause-copies-one-page-of-keys',
+    'resharding/group-move.ts',
+    'repeatThrottled(paused.throttle, () => copyChanges(paused))',
+    'copyChanges(paused)',
+    'the keys beyond the first page stay behind',
+  ),
+  onPause(
+    'pause-copies-one-page-of-events',
+    'resharding/rows/row-events.ts',
+    'if (events.length < pageEventsMax) return true',
+    'if (events.length <= pageEventsMax) return true',
+    'the changes beyond the first page are lost',
+  ),
+]
+
+/** So do these. */
 export const poolCommits = [
   onFaults(
     'pool-commits-before-all-are-prepared',

@@ -62,6 +62,42 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'postgres', () => {
     expect(await measurePause(servers, 25_000)).toEqual(small)
   }, 240_000)
 
+  it('OR-2: copies more than one page of each log in the pause', async () => {
+    const { a, b, start } = await moving(
+      servers,
+      { events: 'tenant' },
+      ['CREATE TABLE events (tenant INT, id INT, amount INT, PRIMARY KEY (tenant, id))'],
+      [`INSERT INTO events SELECT 0, n, 0 FROM ${numbers(1_100)}`],
+    )
+    // A page has 1,000 row events, or 200 whole keys.
+    async function writeBacklog(): Promise<void> {
+      const pool = opened.pool()
+      await pool.query('UPDATE events SET amount = 1 WHERE tenant = 0')
+      for (let tenant = 1; tenant <= 210; tenant++)
+        await pool.query('INSERT INTO events VALUES ($1, 0, 1)', [tenant])
+    }
+    async function session() {
+      const real = await a.session()
+      async function query(text: string, values: unknown) {
+        // The mover's transaction is open meanwhile, and must not count as idle.
+        if (text.includes('pg_advisory_xact_lock(') && (await hasState(a, 'leaving'))) {
+          await real.tx.query('SET LOCAL idle_in_transaction_session_timeout = 0')
+          await writeBacklog()
+        }
+        return real.tx.query(text, values)
+      }
+      return { ...real, tx: { query } }
+    }
+    const opened = await start({
+      placement: byHash({ buckets: 1 }),
+      moverDatabases: { a: { ...a, session } },
+      timeoutMs: 120_000,
+    })
+    expect(await opened.run(60_000)).toEqual(committed)
+    expect(await countIn(b, 'events WHERE amount = 1')).toBe(1_310)
+    expect(await countIn(a, 'events')).toBe(0)
+  }, 240_000)
+
   it('OR-2: waits until it can install the triggers that log rows', async () => {
     const { a, start } = await moving(
       servers,
