@@ -55,6 +55,7 @@ export type {
   JobHandler,
   JobLogLine,
   JobOptions,
+  QuotaContext,
   RescheduleOptions,
   RunLater,
 } from '../features/jobs/job/types.ts'

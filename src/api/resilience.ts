@@ -10,14 +10,6 @@ export type { Attempt, Rule, RuleContext } from '../core/resilience/executor.ts'
 export type { ForeignPolicy } from '../core/resilience/foreign-policy.ts'
 export type { HedgeOptions } from '../core/resilience/hedge.ts'
 export { hedge } from '../core/resilience/hedge.ts'
-export type {
-  Allowance,
-  BlockOptions,
-  Limiter,
-  LimiterOptions,
-  TakeOptions,
-  WaitOptions,
-} from '../core/resilience/limiter/limiter.ts'
 export { limiter, takeAll } from '../core/resilience/limiter/limiter.ts'
 export type { LocalShare, Outage } from '../core/resilience/limiter/outage.ts'
 export { localShare } from '../core/resilience/limiter/outage.ts'
@@ -29,6 +21,15 @@ export {
   tokenBucket,
 } from '../core/resilience/limiter/rate.ts'
 export { rateLimitHeaders } from '../core/resilience/limiter/rate-headers.ts'
+export type {
+  Allowance,
+  BlockOptions,
+  LimitEntry,
+  Limiter,
+  LimiterOptions,
+  TakeOptions,
+  WaitOptions,
+} from '../core/resilience/limiter/types.ts'
 export type { Policy, RunOptions } from '../core/resilience/policy.ts'
 export { policy } from '../core/resilience/policy.ts'
 export type { RetryOptions } from '../core/resilience/retry.ts'

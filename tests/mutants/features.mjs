@@ -432,9 +432,9 @@ export const features = [
   mutant(
     'limit-doubt-is-yes',
     'sharedLimit',
-    'src/core/resilience/limiter/limiter.ts',
+    'src/core/resilience/limiter/limits.ts',
     "if (typeof result === 'object') {",
-    "if (typeof result !== 'object') return toAllowance([], true, false)\n  if (typeof result === 'object') {",
+    "if (typeof result !== 'object') return { allowed: true, counted: false, left: [] }\n  if (typeof result === 'object') {",
     'what the store did not answer counts as allowed',
   ),
   mutant(

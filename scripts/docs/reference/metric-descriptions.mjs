@@ -6,6 +6,7 @@ export const metricSections = {
     jobsBegun: 'Jobs that were added. A call that joins an existing job does not count.',
     jobsEnded: 'Jobs that ended.',
     jobsRetried: 'Failed attempts after which the job was scheduled again.',
+    jobsDeferred: 'How often the next job of a group was over a quota, and went back to waiting.',
     jobLeasesExpired: "Jobs and runs that were taken over because a worker's lease had expired.",
     jobWaitedMs:
       'The time from when a job was due until its first attempt started. Retries are not measured.',

@@ -1,5 +1,5 @@
 /**
- * Dynamic rules: overrides of policies, limiters, upstreams and instance weights, which operators change without a deploy. The
+ * Dynamic rules: overrides of policies, limiters, jobs, upstreams and instance weights, which operators change without a deploy. The
  * main entry point exports this file, so everything else is loaded only for a node that opts in.
  */
 import { requireNode } from '../../core/options/arguments.ts'
@@ -16,7 +16,7 @@ const subject = 'the dynamic rules'
 const startReminderMs = 10_000
 
 /**
- * Lets operators override this node's policies, limiters, upstreams and instance weights at run time, with `holdfast rules`, the
+ * Lets operators override this node's policies, limiters, jobs, upstreams and instance weights at run time, with `holdfast rules`, the
  * console or the returned methods. Call it before or after you define them.
  *
  * `node.start()` reads the overrides before it starts anything else, and fails if it cannot. During a later outage, the last ones

@@ -191,9 +191,9 @@ function lastExpiry(overrides: readonly StoredOverride[]): Pick<RuleChange, 'exp
 /** @throws {InvalidArgumentError} */
 function requireTarget(target: string): void {
   requireText('target', target, targetLengthMax)
-  if (/^(policy|limiter|upstream|instance)\//.test(target)) return
+  if (/^(policy|limiter|job|workflow|upstream|instance)\//.test(target)) return
   throw new InvalidArgumentError(
-    `target is ${JSON.stringify(target)}; expected policy/NAME, limiter/NAME, upstream/NAME or instance/SERVICE/HOST:PORT`,
+    `target is ${JSON.stringify(target)}; expected policy/NAME, limiter/NAME, job/NAME, workflow/NAME, upstream/NAME or instance/SERVICE/HOST:PORT`,
   )
 }
 

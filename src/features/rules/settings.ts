@@ -5,7 +5,7 @@
 
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { closestWord } from '../../core/errors/suggestion.ts'
-import { requireOneOf, shownValue } from '../../core/options/arguments.ts'
+import { requireInteger, requireOneOf, shownValue } from '../../core/options/arguments.ts'
 import { circuitBreaker } from '../../core/resilience/circuit-breaker/circuit-breaker.ts'
 import { adaptiveLimit } from '../../core/resilience/concurrency/adaptive-limit.ts'
 import { bulkhead } from '../../core/resilience/concurrency/bulkhead.ts'
@@ -72,6 +72,10 @@ const componentTypes = new Map<string, ComponentType>(
     leakyBucket: { check: leakyBucket, names: rateNames },
     fixedWindow: { check: fixedWindow, names: rateNames },
     slidingWindow: { check: slidingWindow, names: rateNames },
+    permits: {
+      check: ({ permits = 1 }: Numbers) => requireInteger('permits', permits, 1, 1_000_000),
+      names: ['permits'],
+    },
     upstream: {
       check: (options: { timeoutMs: number }) => requireBalancing('of the upstream', options),
       names: ['timeoutMs', 'attemptsMax'],
@@ -111,20 +115,26 @@ const circuit: Setting = { name: 'circuit', fullName: 'circuit', option: 'circui
 
 /** A component of an unknown type, such as a rule of another library or a later release, has none. */
 export function settingsOf({ target, components }: TargetDefinition): readonly Setting[] {
-  const all = components.flatMap(({ type, options }, component) => {
+  const all = components.flatMap(({ type, options, scope }, component) => {
     const { names = [], defaults } = componentTypes.get(type) ?? {}
-    const twins = [...components.keys()].filter((index) => components[index]?.type === type)
+    const twins = [...components.keys()].filter(
+      (index) => components[index]?.type === type && components[index].scope === scope,
+    )
     const rule = twins.length === 1 ? type : `${type}${twins.indexOf(component) + 1}`
     return names.map((option) => ({
-      fullName: `${rule}.${option}`,
+      fullName: `${scope ?? rule}.${option}`,
+      isNested: scope !== undefined,
       option,
       component,
       codeValue: options[option] ?? defaults?.[option],
     }))
   })
-  const named = all.map((setting) => {
-    const isAmbiguous = all.some((other) => other !== setting && other.option === setting.option)
-    return { ...setting, name: isAmbiguous ? setting.fullName : setting.option }
+  const named = all.map(({ isNested, ...setting }) => {
+    const namesakes = all.filter((other) => !other.isNested && other.option === setting.option)
+    return {
+      ...setting,
+      name: isNested || namesakes.length > 1 ? setting.fullName : setting.option,
+    }
   })
   return target.startsWith('policy/') ? [circuit, ...named] : named
 }

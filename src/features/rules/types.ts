@@ -61,7 +61,7 @@ export interface RuleProcess {
 }
 
 export interface RuleTarget {
-  /** `policy/NAME`, `limiter/NAME`, `upstream/NAME` or `instance/SERVICE/HOST:PORT`. */
+  /** `policy/NAME`, `limiter/NAME`, `job/NAME`, `workflow/NAME`, `upstream/NAME` or `instance/SERVICE/HOST:PORT`. */
   readonly target: string
   readonly settings: readonly RuleSetting[]
   /** The running processes that have this target. Empty if only an override is left of it. */
@@ -82,7 +82,7 @@ export interface RuleChange {
 export interface DynamicRules {
   /**
    * Overrides options of a target in all processes. Its other overrides stay, each with its own expiry.
-   * @param target `policy/NAME`, `limiter/NAME`, `upstream/NAME` or `instance/SERVICE/HOST:PORT`.
+   * @param target `policy/NAME`, `limiter/NAME`, `job/NAME`, `workflow/NAME`, `upstream/NAME` or `instance/SERVICE/HOST:PORT`.
    * @throws `invalid-argument`: no running process has the target, or none would accept these values.
    */
   set(target: string, values: RuleValues, options?: SetRuleOptions): Promise<RuleChange>

@@ -18,6 +18,12 @@ export const jobs: Section = {
     '{kind} {name}: lost the lease on {id}, because the event loop was blocked, or the store was locked or did not answer; another worker may run it',
   ),
   jobInterrupted: warn('{kind} {name}: work on {id} was interrupted[: {error}][; {next}]'),
+  jobQuotaReached: info(
+    'job {name}: jobs wait for the limiter {limiter}; this is reported at most once a minute',
+  ),
+  jobQuotaUnavailable: warn(
+    'job {name}: could not ask the limiter {limiter}[: {error}]; its jobs wait, and are tried again',
+  ),
   jobRetrySkipped: warn(
     '{kind} {name}: a bulk command skipped {id}, because another holds its unique key',
   ),

@@ -22,11 +22,14 @@ import { createResponseLimit, isStoreOverloaded } from '../../primitives/calls/r
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { type Subscribers, subscribers } from '../../runtime/notifier.ts'
 import { timeoutExecutor } from '../timeout.ts'
 import { outageRetryMs } from './outage.ts'
 import { type Attempt, createRateQueue, queuedMsMax, type Undecided } from './rate-queue.ts'
 
 export interface GuardedRates extends Part {
+  /** Tells waiting jobs that this process has given a stored key more room, or with `undefined` has changed a rate. */
+  readonly raised: Subscribers<string | undefined>
   /**
    * @param leftMs shortens the waits for the store to open and for a turn, but not below the time that a response may take.
    * @throws only `invalid` errors, or if the node has stopped.
@@ -189,6 +192,7 @@ function ratesPart(node: HoldfastNode): GuardedRates {
 
   return {
     ...running,
+    raised: subscribers(),
     /** The node starts even if the engine is unreachable, but not if it has no rate store at all. */
     async start() {
       try {

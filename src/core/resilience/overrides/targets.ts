@@ -1,5 +1,5 @@
 /**
- * Where policies, limiters and endpoint lists meet `dynamicRules`. A feature offers its targets when it is defined, and is handed
+ * Where policies, limiters, workers and endpoint lists meet `dynamicRules`. A feature offers its targets when it is defined, and is handed
  * their overrides when they change, so no call looks anything up.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -14,6 +14,8 @@ export interface Component {
   /** The function that takes the options, such as `retry`. */
   readonly type: string
   readonly options: Numbers
+  /** The option in which these are nested, such as `groups`. It precedes their names. */
+  readonly scope?: string
 }
 
 /** A target as the code defines it. It is stored. */

@@ -277,7 +277,7 @@ local function lease(take, nameKey)
     if share.rate then call('HSET', base .. 'rates', share.group, share.rate) put('rate-ends', share.group, integerText(now + take.rateMs)) end
   end
   local due = integerText(now + take.ttlMs)
-  local leaseJson = turns > 0 and not take.pins and take.countedAttemptsMax ~= 0 and encode(take.lease)
+  local leaseJson = turns > 0 and not take.pins and (take.countedAttemptsMax or 1) > 0 and encode(take.lease)
   for turn = 1, turns do
     for place, ids in ipairs(offers) do
       local id = ids[turn]

@@ -3,6 +3,7 @@
  * `Claim` is one job that a worker has leased.
  */
 
+import type { Outcome } from '../../../core/errors/errors.ts'
 import type { JobWrite, WriteResult } from '../../../core/ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../../core/ports/jobs/job-store.ts'
 import type {
@@ -13,6 +14,8 @@ import type {
 } from '../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode, Waiting } from '../../../core/ports/node.ts'
 import type { PendingWrites } from '../../../core/primitives/calls/pending-writes.ts'
+import type { Limit } from '../../../core/resilience/limiter/limits.ts'
+import type { Rate } from '../../../core/resilience/limiter/rate.ts'
 import type { Subscribers } from '../../../core/runtime/notifier.ts'
 import type { HistoryRecorder } from './history/recorder.ts'
 import type { HistoryOptions, HistoryPoint } from './history/types.ts'
@@ -218,8 +221,30 @@ export interface AnnouncedDefinition {
   readonly limits?: SharedLimits | undefined
 }
 
-export type SharedLimits = {
-  readonly [Name in 'permits' | 'rate' | 'groups']?: SharedOptions[Name] | undefined
+export interface SharedLimits {
+  readonly permits?: number | undefined
+  readonly rate?: Rate | undefined
+  readonly groups?: SharedLimits | undefined
+}
+
+/** Stored format. The groups of a worker whose next job waits for one limiter. */
+export interface QuotaWait {
+  readonly limiter: string
+  readonly groupCount: number
+  /** The first few. */
+  readonly groups: readonly string[]
+}
+
+/** If `finalOutcome` is set, a retry would not help, and the job fails with that outcome. */
+export interface Failure {
+  readonly error: unknown
+  readonly finalOutcome?: Outcome | undefined
+}
+
+export interface JobQuotas {
+  readonly limits: readonly Limit[]
+  /** Why they could not be read. The attempt then fails without calling the handler. */
+  readonly failure?: Failure
 }
 
 /** Stored format. The latest job that this process left to others, because it lacks the job's version or cannot decode it. */
@@ -241,7 +266,9 @@ export interface WorkerOptions {
    * Executes one job, and ends or releases it. The slot is free as soon as `end` or `release` is called, unless the outcome is
    * `behind`. If this throws, the worker reports the error and releases the job with a delay.
    */
-  work(claim: Claim): Promise<void>
+  work(claim: Claim, failure?: Failure): Promise<void>
+  /** What the job must take before `work`. It never rejects. */
+  readonly quotasOf?: ((claim: Claim) => Promise<JobQuotas>) | undefined
   /** The last attempt counts only once the worker has confirmed that it starts. */
   readonly attemptsMax?: number | undefined
   /** Replaces `attemptsMax` for the child of a workflow. */

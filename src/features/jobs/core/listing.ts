@@ -25,7 +25,7 @@ import { copyTags, isInvalidId, requireKey, requireTagSupport } from './options.
 import { createPageSize, jobLengths } from './store/page-size.ts'
 import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './types.ts'
 import { type JobValues, parseMeta, toJobError, versionOf } from './values.ts'
-import { decodeAttempt, parseProcessName } from './worker/lease-format.ts'
+import { decodeAttempt, parseProcessName, readStartedAtMs } from './worker/lease-format.ts'
 
 export const listNames: Readonly<Record<keyof ListOptions<unknown>, true>> = {
   status: true,
@@ -235,7 +235,8 @@ export function toSummary(
   job: StoredJob,
   upgrade?: Target['upgrade'],
 ): JobSummary<unknown, unknown, StoredStatus> {
-  const { id, state, status, group, priority, progress, createdAtMs, startedAtMs, dueAtMs } = job
+  const { id, state, status, group, priority, progress, createdAtMs, dueAtMs } = job
+  const startedAtMs = readStartedAtMs(job)
   const { parent, attemptsMax, backoff, timeoutMs } = parseMeta(job.meta)
   const attempt = decodeAttempt(job.attempt)
   // A cancellation ends a lease without a receipt.

@@ -137,6 +137,14 @@ export function checkSharedOptions(
   checkLimits(`the groups of ${subject}`, groups)
 }
 
+/** A run is leased at each wake-up, and makes its calls in steps, so a quota for the run would count the wrong thing. */
+export function refuseQuotas(subject: string, options: object): void {
+  if ((options as { quotas?: unknown }).quotas === undefined) return
+  throw new InvalidArgumentError(
+    `${subject} has the option quotas, which only jobs have; put the call in a job with quotas, and start that with flow.run()`,
+  )
+}
+
 function checkLimits(subject: string, { permits = 1, rate }: JobLimits): void {
   requireInteger(`permits of ${subject}`, permits, 1, 1_000_000)
   if (rate === undefined) return

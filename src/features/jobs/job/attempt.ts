@@ -19,14 +19,14 @@ import { isRefusedValue } from '../../../core/primitives/calls/batcher.ts'
 import { withJitterMs } from '../../../core/runtime/backoff.ts'
 import { createDeadline } from '../../../core/runtime/lifecycle/deadlines.ts'
 import { parseMaybeAsync } from '../../../core/values/schema.ts'
-import type { Claim, JobClient } from '../core/internal-types.ts'
+import type { Claim, Failure, JobClient } from '../core/internal-types.ts'
 import { toStorableError } from '../core/store/refusal.ts'
 import type { StoredEnd } from '../core/values.ts'
 import { recordSkippedJob } from '../core/worker/presence.ts'
 import type { ConsumerConfig } from './consumer-config.ts'
 import { AttemptContext, getRunLaterMs, readInput } from './context.ts'
 import { toAttemptEvent } from './events.ts'
-import { type Failure, failExhaustedJob, storeFailure } from './failure.ts'
+import { failExhaustedJob, storeFailure } from './failure.ts'
 import { completeChild, StopListener } from './stop-request.ts'
 import type { JobHandler } from './types.ts'
 
@@ -38,13 +38,18 @@ type HandlerOutcome =
 /** A job that this process cannot decode is delayed by half of its age, in the hope that another process can. */
 const skipDelayMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
-export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<void> {
+/** @param failure takes the place of the handler's outcome. */
+export async function runAttempt(
+  config: ConsumerConfig,
+  claim: Claim,
+  failure?: Failure,
+): Promise<void> {
   const { client, events } = config
   const { node, name } = client.options
   const { runtime, observer } = node
   const { job, attemptsMax = config.attemptsMax } = claim
   const startedAtMs = Math.round(runtime.clock.wallMs())
-  const decoded = readInput(config, claim)
+  const decoded = failure ?? readInput(config, claim)
   if ('skipReason' in decoded) return skipJob(client, claim, decoded)
   if (job.attempt > attemptsMax) return failExhaustedJob(config, claim)
   const context = new AttemptContext(client, claim, attemptsMax)

@@ -15,6 +15,7 @@ import { runAttempt } from './attempt.ts'
 import type { ConsumerConfig, JobEmitter } from './consumer-config.ts'
 import { beforeRetry, readLastFailedAttempt } from './crashes.ts'
 import { defaultBackoff } from './failure.ts'
+import { readQuotas } from './quotas.ts'
 import { createHandlerThreads } from './threads.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './types.ts'
 
@@ -86,7 +87,8 @@ export function createConsumer(
     attemptsMax,
     childAttemptsMax: options.attemptsMax === undefined ? childAttemptsMax : undefined,
     versions: () => [{ version: definition.version ?? 1 }],
-    work: (claim) => runAttempt(config, claim),
+    work: (claim, failure) => runAttempt(config, claim, failure),
+    quotasOf: definition.quotas && ((claim) => readQuotas(config, claim)),
     lastFailedAttempt: (job) => readLastFailedAttempt(client, job),
     beforeRetry: (claim) => beforeRetry(config, claim),
     open: threads?.check,

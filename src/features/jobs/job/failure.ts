@@ -4,28 +4,21 @@
 
 import { isCausedByClosed } from '../../../core/errors/causes.ts'
 import { errorFields } from '../../../core/errors/describe-error.ts'
-import { isRefusal, LeaseLostError, type Outcome } from '../../../core/errors/errors.ts'
+import { isRefusal, LeaseLostError } from '../../../core/errors/errors.ts'
 import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
 import { shownValue } from '../../../core/options/arguments.ts'
-import type { StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import type { Backoff } from '../../../core/resilience/backoff.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
-import type { Claim, JobClient } from '../core/internal-types.ts'
+import type { Claim, Failure, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { toJobError, withUnknownOutcome } from '../core/values.ts'
-import { shortProcessName } from '../core/worker/lease-format.ts'
+import { mayHaveStarted, shortProcessName } from '../core/worker/lease-format.ts'
 import type { ConsumerConfig } from './consumer-config.ts'
 import { readInput } from './context.ts'
 import { asError, toAttemptEvent } from './events.ts'
 import { crashError, entriesMax, type JobEntry } from './journal.ts'
 import type { FailedAttemptEvent } from './types.ts'
-
-/** If `finalOutcome` is set, a retry would not help, and the job fails with that outcome. */
-export interface Failure {
-  readonly error: unknown
-  readonly finalOutcome?: Outcome | undefined
-}
 
 export const defaultBackoff: Backoff = { baseMs: 200, capMs: 60_000 }
 
@@ -66,7 +59,7 @@ export async function storeFailure(
     error: asError(thrown),
   })
   if (finalOutcome !== undefined || attempt >= attemptsMax) {
-    const finalError = wasLeasedBefore(claim.job) ? withUnknownOutcome(error) : error
+    const finalError = mayHaveStarted(claim.job) ? withUnknownOutcome(error) : error
     await claim.end(client.values.encodeEnd(id, { status: 'failed', error: finalError }), {
       entries,
     })
@@ -149,7 +142,3 @@ async function readStoredError(client: JobClient, id: string, attempt: number) {
     return undefined
   }
 }
-
-/** The attempt count alone does not tell, because a shutdown, `runLater`, `crashesMax` and `retry` all lower it. */
-const wasLeasedBefore = ({ attempt, receipt, startedAtMs, changedAtMs }: StoredJob): boolean =>
-  attempt > 1 || receipt !== undefined || (startedAtMs ?? changedAtMs) < changedAtMs

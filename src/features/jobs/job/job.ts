@@ -3,7 +3,7 @@
  */
 
 import { SchemaMismatchError } from '../../../core/errors/errors.ts'
-import { requireNode, requireOptions } from '../../../core/options/arguments.ts'
+import { requireFunction, requireNode, requireOptions } from '../../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
@@ -32,7 +32,14 @@ import { type JobEntry, summarizeJournal } from './journal.ts'
 import type { FoundJob, Job, JobOptions } from './types.ts'
 
 const names = optionNames<JobOptions<unknown>>(
-  { ...sharedOptionNames, schema: true, resultSchema: true, version: true, upgrade: true },
+  {
+    ...sharedOptionNames,
+    schema: true,
+    resultSchema: true,
+    version: true,
+    upgrade: true,
+    quotas: true,
+  },
   { ...sharedAliases, concurrency: 'permits', result: 'resultSchema' },
 )
 
@@ -69,6 +76,7 @@ export function job(
   checkSharedOptions(node, subject, options)
   requireVersioned(`the ${subject}`, options)
   requireSchema(`resultSchema of the ${subject}`, options.resultSchema)
+  if (options.quotas !== undefined) requireFunction(`quotas of the ${subject}`, options.quotas)
   markListenersStale(node, name)
   return node.part('background job', name, options, () => createJob(node, name, options))
 }

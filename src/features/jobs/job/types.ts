@@ -4,6 +4,7 @@
 import type { Refusal } from '../../../core/errors/errors.ts'
 import type { Waiting } from '../../../core/ports/node.ts'
 import type { Backoff } from '../../../core/resilience/backoff.ts'
+import type { LimitEntry } from '../../../core/resilience/limiter/types.ts'
 import type { Schema, Versioned } from '../../../core/values/schema.ts'
 import type { HistoryOptions, HistoryPoint } from '../core/history/types.ts'
 import type { Beginning } from '../core/producer.ts'
@@ -33,6 +34,23 @@ export interface JobOptions<Payload, Result = unknown, Input = Payload>
     Versioned<Payload, Input> {
   /** Validates what the handler returns, and gives results their type. A mismatch fails the job without a retry. */
   readonly resultSchema?: Schema<Result>
+  /**
+   * The rate limits that each attempt takes before it starts, from all or from none: up to 20 entries as in `takeAll`. A job over
+   * a quota stays `waiting`. The function must be synchronous, and may be called several times for one attempt. If it throws or
+   * returns an invalid entry, the job fails.
+   * @defaultValue none
+   */
+  readonly quotas?: (payload: Payload, context: QuotaContext) => readonly LimitEntry[]
+}
+
+export interface QuotaContext {
+  readonly id: string
+  /** The group that was passed to `begin`. Jobs without one get `(no group)`, so that this is always a valid key. */
+  readonly group: string
+  /** The option `tags` of `begin`, or `{}`. */
+  readonly tags: JobTags
+  /** The attempt that is about to start, from 1. */
+  readonly attempt: number
 }
 
 /** What every event of a job has. */

@@ -26,6 +26,7 @@ import { createJobClient } from '../core/job-client.ts'
 import {
   checkSharedOptions,
   durationMaxMs,
+  refuseQuotas,
   requireJobName,
   sharedAliases,
   sharedOptionNames,
@@ -205,6 +206,7 @@ function defineWorkflow(
   const subject = `workflow "${name}"`
   requireObject(`options of ${subject}`, options)
   requireHandler(`function of ${subject}`, run)
+  refuseQuotas(subject, options)
   checkOptionNames(node, subject, options, names)
   checkSharedOptions(node, subject, options)
   const {

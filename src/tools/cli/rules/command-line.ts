@@ -33,7 +33,8 @@ const common = {
 const by = optional(text('NAME', 200), 'who makes the change (default: your user name)')
 const target: Operand = {
   name: 'TARGET',
-  about: 'policy/NAME, limiter/NAME, upstream/NAME or instance/SERVICE/HOST:PORT',
+  about:
+    'policy/NAME, limiter/NAME, job/NAME, workflow/NAME, upstream/NAME or instance/SERVICE/HOST:PORT',
 }
 const prefix: Operand = {
   name: 'PREFIX',
@@ -53,7 +54,8 @@ export const ruleCommands: readonly Command[] = [
   }),
   command({
     name: 'rules set',
-    about: 'Overrides options of a policy, limiter or upstream, or the weight of an instance.',
+    about:
+      'Overrides options of a policy, limiter, job, workflow or upstream, or the weight of an instance.',
     notes: `Processes of this namespace and store that have called dynamicRules(node) apply it within two seconds. The target's other overrides stay. Set the weight of an instance in each namespace that calls it. ${storeNotes}`,
     operands: [
       target,

@@ -1,4 +1,5 @@
 import { allJobs, job } from '../../../../src/api/jobs.ts'
+import { limiter, tokenBucket } from '../../../../src/api/resilience.ts'
 import { check, names } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import {
@@ -113,6 +114,34 @@ export const probes = [
       return jobs
     },
     run: (jobs, { id }) => jobs.begin(id, { id }),
+  }),
+  probe({
+    name: 'jobs',
+    variant: 'quotas',
+    covers: [],
+    engines: ['redis'],
+    isSimulated: true,
+    excess: 'stored',
+    takesPadding: true,
+    callback: 'worker',
+    hasBackgroundWork: true,
+    define({ node, scene, version, callback, observe }) {
+      const rate = tokenBucket({ count: 100_000, everyMs: 1_000 })
+      const api = limiter(node, 'api', { rate, outage: 'refuse' })
+      const jobs = job(node, 'export', {
+        ...versioned(version),
+        quotas: (_, { id }) => observe(id) ?? [[api, 'key', { cost: version }]],
+      })
+      jobs.consume((input, { signal }) => callback(idOf(version, input), signal), {
+        ...options,
+        ...scene.tuning.retries,
+      })
+      return jobs
+    },
+    run: (jobs, { id, padding }, { version }) =>
+      jobs.begin(payloadOf(version, id, padding), { id }),
+    waits: jobWaits,
+    reads: jobReads,
   }),
   probe({
     name: 'jobs',

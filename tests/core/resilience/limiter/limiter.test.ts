@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { HoldfastNode } from '../../../../src/core/ports/node.ts'
-import { type Limiter, limiter, takeAll } from '../../../../src/core/resilience/limiter/limiter.ts'
+import { limiter, takeAll } from '../../../../src/core/resilience/limiter/limiter.ts'
 import { localShare, type Outage } from '../../../../src/core/resilience/limiter/outage.ts'
 import {
   leakyBucket,
@@ -8,6 +8,7 @@ import {
   tokenBucket,
 } from '../../../../src/core/resilience/limiter/rate.ts'
 import { rateLimitHeaders } from '../../../../src/core/resilience/limiter/rate-headers.ts'
+import type { Limiter } from '../../../../src/core/resilience/limiter/types.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 import { inVirtualTime, type World } from '../../../../src/testing/world.ts'

@@ -9,7 +9,9 @@ import { errorFields } from '../../../../core/errors/describe-error.ts'
 import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import { isRefusedValue } from '../../../../core/primitives/calls/batcher.ts'
 import { getHandlerScheduler } from '../../../../core/runtime/lifecycle/handler-scheduler.ts'
-import type { JobClient, WorkerOptions } from '../internal-types.ts'
+import type { Failure, JobClient, WorkerOptions } from '../internal-types.ts'
+import type { QuotaAdmission } from '../quotas/admission.ts'
+import type { Turn } from '../quotas/group-queue.ts'
 import { type Isolation, tryIsolate } from './crash-isolation.ts'
 import { type HeartbeatOptions, Heartbeats } from './heartbeats.ts'
 import { LeasedJob, type LeaseHolder } from './leased-job.ts'
@@ -19,7 +21,8 @@ import { ResultWriter, type ResultWriterOptions } from './result-writer.ts'
 export interface ExecutorContext
   extends Pick<HeartbeatOptions, 'store' | 'storeClient' | 'signal'>,
     Pick<ResultWriterOptions, 'onChange' | 'onReleased' | 'onFailure'>,
-    Pick<LeaseHolder, 'onNotStarted'> {
+    Pick<LeaseHolder, 'onNotStarted' | 'onDeferred'> {
+  readonly quotas: QuotaAdmission | undefined
   /** Called when work that outlived its lease has returned or been abandoned. */
   onPermitFreed(): void
 }
@@ -29,6 +32,18 @@ const retryAfterErrorMs = 5_000
 /** Work that continues after its job was cancelled or lost keeps its slot for this long. */
 const cleanupMs = 3_000
 const notIsolated: Isolation = { end(): void {} }
+/** Quotas that were taken longer ago are taken again. Otherwise a stall of the job store would be followed by a burst. */
+const admissionValidMs = 1_000
+
+/** What a leased job needs on its way to `work`. */
+interface Start {
+  readonly leased: LeasedJob
+  /** The take has counted no attempt. */
+  readonly isUncounted: boolean
+  /** Set if the name has quotas. */
+  turn: Turn | undefined
+  failure?: Failure | undefined
+}
 
 export class JobExecutor {
   readonly heartbeats: Heartbeats
@@ -44,6 +59,8 @@ export class JobExecutor {
   readonly #usingSlot = new Set<LeasedJob>()
   /** Jobs whose `work` function has not returned. */
   readonly #working = new Set<LeasedJob>()
+  /** With quotas: each group's last attempt count in flight. A job that need not store its own would overtake that job. */
+  readonly #attemptWrites = new Map<string, Promise<unknown>>()
   #isDraining = false
 
   constructor(client: JobClient, options: WorkerOptions, context: ExecutorContext) {
@@ -68,6 +85,7 @@ export class JobExecutor {
       writer: this.writer,
       heartbeats: this.heartbeats,
       onNotStarted: context.onNotStarted,
+      onDeferred: context.onDeferred,
       onLeaseEnded: (leased) => this.#onLeaseEnded(leased),
     }
   }
@@ -85,7 +103,7 @@ export class JobExecutor {
   }
 
   /** @param sentAtMs when the take was sent. */
-  add(job: StoredJob, sentAtMs: number): void {
+  add(job: StoredJob, sentAtMs: number, isUncounted: boolean): void {
     const leased = new LeasedJob(this.#holder, job, this.#options)
     const { poller } = this.#client.internals
     this.#leased.set(leased, poller.markLeased(job.id))
@@ -93,8 +111,9 @@ export class JobExecutor {
     this.#working.add(leased)
     this.heartbeats.add(leased, sentAtMs)
     this.startingCount += 1
-    poller.publish(leased.job)
-    getHandlerScheduler(this.#client.options.node.runtime)(() => void this.#run(leased))
+    const start = { leased, isUncounted, turn: this.#context.quotas?.enqueue(leased) }
+    if (start.turn === undefined) poller.publish(leased.job)
+    getHandlerScheduler(this.#client.options.node.runtime)(() => void this.#run(start))
   }
 
   drain(): void {
@@ -127,23 +146,26 @@ export class JobExecutor {
     this.heartbeats.close()
   }
 
-  async #run(leased: LeasedJob): Promise<void> {
+  async #run(start: Start): Promise<void> {
+    const { leased } = start
     const { node, kind, name } = this.#client.options
     /** Without it the work does not start. */
     let isolation: Isolation | undefined
     let delayMs = 0
     try {
-      const canStartAtOnce = !this.#mayHaveRun(leased) && !this.#mustStoreAttempt(leased)
+      const canStartAtOnce =
+        start.turn === undefined && !this.#mayHaveRun(leased) && !this.#mustStoreAttempt(start)
       try {
-        isolation = canStartAtOnce ? notIsolated : await this.#prepareAttempt(leased)
+        isolation = canStartAtOnce ? notIsolated : await this.#prepareAttempt(start)
       } finally {
+        start.turn?.queue.remove(start.turn)
         if (--this.startingCount === 0) this.#context.onChange()
       }
       if (this.#isDraining || !leased.isHeld()) {
         isolation?.end()
         isolation = undefined
       }
-      if (isolation !== undefined) await this.#options.work(leased)
+      if (isolation !== undefined) await this.#options.work(leased, start.failure)
     } catch (error) {
       if (leased.stopReason === undefined) {
         delayMs = retryAfterErrorMs
@@ -152,6 +174,7 @@ export class JobExecutor {
       }
     }
     isolation?.end()
+    if (isolation === undefined && start.turn) this.#context.quotas?.refund(start.turn)
     this.#working.delete(leased)
     if (leased.hasLeaseEnded) this.#freeSlotAndPermit(leased)
     else release(leased, delayMs, leased.job.attempt - (isolation === undefined ? 1 : 0))
@@ -167,18 +190,20 @@ export class JobExecutor {
    * Whether the worker must store the attempt count before it starts the job: either the take did not count this attempt, or
    * it is the job's last.
    */
-  #mustStoreAttempt({ job: { attempt }, attemptsMax = Infinity }: LeasedJob): boolean {
+  #mustStoreAttempt({ leased, isUncounted }: Start): boolean {
+    const { job, attemptsMax = Infinity } = leased
+    if (job.attempt > attemptsMax) return false
     return (
-      attempt <= attemptsMax &&
-      attempt >= Math.min(attemptsMax, this.#options.attemptsMax ?? Infinity)
+      isUncounted || job.attempt >= Math.min(attemptsMax, this.#options.attemptsMax ?? Infinity)
     )
   }
 
   /**
-   * Handles earlier crashes and stores the attempt count, before a retry or a last attempt.
+   * Handles earlier crashes, takes the quotas, and stores the attempt count if the take has not.
    * @returns `undefined` if the job was released or has ended.
    */
-  async #prepareAttempt(leased: LeasedJob): Promise<Isolation | undefined> {
+  async #prepareAttempt(start: Start): Promise<Isolation | undefined> {
+    const { leased } = start
     const { runtime } = this.#client.options.node
     const isolationMs = this.#mayHaveRun(leased) ? await this.#options.beforeRetry(leased) : 0
     if (leased.hasLeaseEnded) return undefined
@@ -187,17 +212,56 @@ export class JobExecutor {
       await leased.releaseUnstarted(isolation.retryInMs)
       return undefined
     }
-    if (isolation === notIsolated && !this.#mustStoreAttempt(leased)) return isolation
+    const mustStore = isolation !== notIsolated || this.#mustStoreAttempt(start)
+    if (!mustStore && start.turn === undefined) return isolation
+    let isReady = false
     try {
-      // Other jobs that may have caused the crash were just released. Their releases are stored with this write, so they lose
-      // no attempt if this job crashes again.
-      await leased.write({ attempt: leased.job.attempt })
-    } catch (error) {
-      isolation.end()
-      throw error
+      // Other jobs that may have caused a crash were just released. Their releases are stored with the attempt count, so they
+      // lose no attempt if this job crashes again.
+      if (start.turn === undefined) await leased.write({ attempt: leased.job.attempt })
+      else if (!(await this.#admit(start, start.turn, mustStore))) return undefined
+      isReady = true
+    } finally {
+      if (!isReady) isolation.end()
     }
     await new Promise<void>(getHandlerScheduler(runtime))
     return isolation
+  }
+
+  /** Takes the quotas, and only then stores the attempt count. @returns whether the job may start. */
+  async #admit(start: Start, turn: Turn, mustStore: boolean): Promise<boolean> {
+    const { leased } = start
+    const { group, attempt } = leased.job
+    const { clock } = this.#client.options.node.runtime
+    if (!(await this.#takeQuotas(start, turn))) return false
+    const admittedAtMs = clock.monotonicMs()
+    const earlierWrite = this.#attemptWrites.get(group)
+    if (mustStore) {
+      const write = leased.write({ attempt })
+      this.#attemptWrites.set(group, write)
+      try {
+        await write
+      } finally {
+        if (this.#attemptWrites.get(group) === write) this.#attemptWrites.delete(group)
+      }
+    } else if (earlierWrite !== undefined) await Promise.allSettled([earlierWrite])
+    if (clock.monotonicMs() - admittedAtMs > admissionValidMs) {
+      start.turn = (this.#context.quotas as QuotaAdmission).enqueue(leased)
+      if (!(await this.#takeQuotas(start, start.turn))) return false
+    }
+    this.#client.internals.poller.publish(leased.job)
+    return true
+  }
+
+  /** Releases the job if it is over a quota. @returns whether it may start. */
+  async #takeQuotas(start: Start, turn: Turn): Promise<boolean> {
+    if (turn.state === 'queued') {
+      const quotas = await this.#options.quotasOf?.(start.leased)
+      start.failure = quotas?.failure
+      await turn.queue.decide(turn, quotas?.limits ?? [])
+    }
+    if (turn.state === 'refused') await start.leased.defer()
+    return turn.state === 'admitted'
   }
 
   #onLeaseEnded(leased: LeasedJob): void {

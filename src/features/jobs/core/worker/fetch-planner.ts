@@ -3,45 +3,20 @@
  * - Maintenance (`tends`) promotes due jobs, reclaims expired leases and deletes expired jobs. It runs at each poll, when the
  *   store expects a job to be due, and after a notification.
  * - A take leases jobs for the free slots, round-robin among groups. It is sent with maintenance, when a lease ends, and
- *   whenever jobs may be waiting. With permits or rate limits, `limit-planner.ts` builds it.
+ *   whenever jobs may be waiting. With permits, rate limits or an exhausted quota, `limit-planner.ts` builds it.
  */
 
 import { isSlowPoll } from '../../../../core/options/slow-poll.ts'
-import type { Exchange } from '../../../../core/ports/jobs/job-exchange.ts'
+import type { Exchange, Share } from '../../../../core/ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import type { Clock } from '../../../../core/runtime/clock.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
 import type { JobClientOptions, WorkerOptions } from '../internal-types.ts'
-import { createLeaseNamer } from './lease-format.ts'
-import { blockedPollMs, createLimitPlanner, type LeaseTerms } from './limit-planner.ts'
-import { isLimited, type LocalHandler } from './limits.ts'
+import { countsNoAttempt, createLeaseNamer } from './lease-format.ts'
+import { blockedPollMs, type LeaseTerms, LimitPlanner, type Restrictions } from './limit-planner.ts'
 
 export type FetchRequest = Omit<Exchange, 'writes'>
-
-export interface FetchPlanner {
-  /** Requests a take and maintenance, because a job may be waiting or have a new due time. */
-  markJobsAvailable(): void
-  /** Called when this process has added a job without a delay, which needs a take but no maintenance. */
-  onLocalAdd(): void
-  /** Called on a store notification that jobs may be available. Other workers get it too. */
-  onNotification(): void
-  /** Called when a permit that only this worker counted has become free. */
-  onPermitFreed(): void
-  /** Called for a job of the last take that was released without starting. It refunds the rate limit. */
-  onNotStarted(job: StoredJob): void
-  /**
-   * Whether the next take must wait until the `starting` jobs have started or been released. Only the last take can be
-   * refunded.
-   */
-  mustWaitForStarts(starting: number): boolean
-  /** The monotonic time of the next request, if the worker has nothing to write before then. */
-  dueAtMs(freeSlots: number): number
-  /** @param releasesLeases the exchange ends leases, which may admit other jobs. */
-  nextRequest(freeSlots: number, releasesLeases: boolean, nowMs: number): FetchRequest
-  onResponse(request: FetchRequest, response: BatchExchangeResult): void
-  onFailure(): void
-}
 
 /** The longest pause between two attempts at an exchange. */
 export const retryMaxMs = (ttlMs: number): number => Math.min(5_000, ttlMs / 6)
@@ -63,118 +38,166 @@ const deference = { lagMs: 250, forMs: 90_000 } as const
 export const nextMultiple = (afterMs: number, intervalMs: number): number =>
   (Math.floor(afterMs / intervalMs) + 1) * intervalMs
 
-export function createFetchPlanner(
-  options: JobClientOptions,
-  workerOptions: WorkerOptions,
-  store: Pick<JobStore, 'pollMs'>,
-  workerId: string,
-  listJobsUsingPermits: () => readonly LocalHandler[],
-): FetchPlanner {
-  const { runtime } = options.node
-  const { clock } = runtime
-  const nextLease = createLeaseTerms(options, workerOptions, workerId)
-  const limits = isLimited(options)
-    ? createLimitPlanner(options, nextLease, listJobsUsingPermits)
-    : undefined
-  const maintenance = new MaintenanceSchedule(clock, store.pollMs, workerOptions.ttlMs)
-  const notifications = createNotificationBackoff(runtime)
-  let lastGroup = ''
+export class FetchPlanner {
+  readonly #clock: Clock
+  readonly #nextLease: (shares?: readonly Share[]) => LeaseTerms
+  readonly #limits: LimitPlanner
+  readonly #maintenance: MaintenanceSchedule
+  readonly #notifications: NotificationBackoff
+  #lastGroup = ''
   /** 0 if jobs may be waiting, and infinity if the last take has left none. Limits can set a time in between. */
-  let nextTakeAtMs = 0
-  let lastTakeAtMs = Number.NEGATIVE_INFINITY
-  let hasAddedLocally = false
+  #nextTakeAtMs = 0
+  #lastTakeAtMs = Number.NEGATIVE_INFINITY
+  #hasAddedLocally = false
   /** Lowered after a take of large inputs, so that the store does not scan many jobs to lease a few. */
-  let takeLimit = takeMax
+  #takeLimit = takeMax
   /** Set if jobs may have arrived since the last take was sent, so that its response cannot postpone the next one. */
-  let mustTakeAgain = false
+  #mustTakeAgain = false
 
-  function requestTake(): void {
-    mustTakeAgain = true
-    nextTakeAtMs = 0
+  constructor(
+    options: JobClientOptions,
+    workerOptions: WorkerOptions,
+    store: Pick<JobStore, 'pollMs'>,
+    workerId: string,
+    restrictions: Restrictions,
+  ) {
+    const { runtime } = options.node
+    this.#clock = runtime.clock
+    this.#nextLease = createLeaseTerms(options, workerOptions, workerId, restrictions)
+    this.#limits = new LimitPlanner(runtime, restrictions, this.#nextLease)
+    this.#maintenance = new MaintenanceSchedule(runtime.clock, store.pollMs, workerOptions.ttlMs)
+    this.#notifications = new NotificationBackoff(runtime)
   }
 
-  return {
-    markJobsAvailable() {
-      requestTake()
-      maintenance.request(maintenanceEveryMs)
-    },
-    onLocalAdd() {
-      requestTake()
-      hasAddedLocally = true
-      notifications.expectEcho()
-    },
-    onNotification: notifications.onNotification,
-    onPermitFreed() {
-      if (limits?.hasPermits) requestTake()
-    },
-    onNotStarted(job) {
-      limits?.onNotStarted(job)
-      maintenance.deferToOthers()
-    },
-    mustWaitForStarts: (starting) =>
-      starting > 0 &&
-      limits?.hasRate === true &&
-      clock.monotonicMs() < lastTakeAtMs + blockedPollMs,
-    dueAtMs(freeSlots) {
-      if (maintenance.hasMoreDue || maintenance.isInOutage) return 0
-      const atMs = Math.min(maintenance.dueAtMs, notifications.dueAtMs())
-      if (freeSlots > 0) return Math.min(nextTakeAtMs, atMs)
-      return Math.max(atMs, maintenance.lastAtMs + blockedPollMs)
-    },
-    nextRequest(freeSlots, releasesLeases, nowMs) {
-      const takesAnyway = releasesLeases || nowMs >= nextTakeAtMs
-      if (notifications.consume(nowMs, takesAnyway)) {
-        requestTake()
-        maintenance.request(hasAddedLocally ? echoMaintenanceEveryMs : maintenanceEveryMs)
-        hasAddedLocally = false
-      }
-      const runsMaintenance = maintenance.startIfDue(nowMs)
-      const waitsForBacklog = maintenance.hasMoreDue && nowMs < lastTakeAtMs + takeDuringBacklogMs
-      if (freeSlots <= 0 || waitsForBacklog) {
-        if (runsMaintenance || releasesLeases) nextTakeAtMs = 0
-        return { tends: runsMaintenance }
-      }
-      if (!runsMaintenance && !releasesLeases && nowMs < nextTakeAtMs) return {}
-      mustTakeAgain = false
-      const limit = Math.min(freeSlots, takeLimit)
-      // In V8, an object that begins with a spread gets a shape of its own, which deoptimizes the code that reads it.
-      const request = limits?.nextRequest(lastGroup, limit) ?? {
-        take: { limit, after: lastGroup, ...nextLease() },
-      }
-      if (request.take !== undefined) lastTakeAtMs = nowMs
-      return { tends: runsMaintenance, ...request }
-    },
-    onFailure: () => maintenance.onFailure(),
-    onResponse(request, response) {
-      const { tends: ranMaintenance = false, take, survey: countsRequest } = request
-      const { taken } = response
-      const nowMs = clock.monotonicMs()
-      maintenance.onResponse(ranMaintenance, response, nowMs)
-      if (take === undefined && countsRequest === undefined) return
-      notifications.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
-      lastGroup = taken.at(-1)?.group ?? lastGroup
-      if (taken.length > 0 || response.isTruncated)
-        takeLimit = response.isTruncated ? 2 * taken.length + 1 : Math.min(takeMax, 2 * takeLimit)
-      let pauseMs = limits?.onResponse(request, response) ?? Number.POSITIVE_INFINITY
+  requestTake(): void {
+    this.#mustTakeAgain = true
+    this.#nextTakeAtMs = 0
+  }
+
+  /** Requests a take and maintenance, because a job may be waiting or have a new due time. */
+  markJobsAvailable(): void {
+    this.requestTake()
+    this.#maintenance.request(maintenanceEveryMs)
+  }
+
+  /** Called when this process has added a job without a delay, which needs a take but no maintenance. */
+  onLocalAdd(): void {
+    this.requestTake()
+    this.#hasAddedLocally = true
+    this.#notifications.expectEcho()
+  }
+
+  /** Called on a store notification that jobs may be available. Other workers get it too. */
+  onNotification(): void {
+    this.#notifications.onNotification()
+  }
+
+  /** Called when a permit that only this worker counted has become free. */
+  onPermitFreed(): void {
+    if (this.#limits.hasPermits) this.requestTake()
+  }
+
+  /** Called for a job of the last take that is left to other workers. It refunds the rate limit. */
+  onNotStarted(job: StoredJob): void {
+    this.#limits.onNotStarted(job)
+    this.#maintenance.deferToOthers()
+  }
+
+  /** The same for a job over a quota, which no other worker could start either. */
+  onDeferred(job: StoredJob): void {
+    this.#limits.onNotStarted(job)
+  }
+
+  /**
+   * Whether the next take must wait until the `starting` jobs have started or been released. Only the last take can be
+   * refunded.
+   */
+  mustWaitForStarts(starting: number): boolean {
+    if (starting === 0 || !this.#limits.hasRate) return false
+    return this.#clock.monotonicMs() < this.#lastTakeAtMs + blockedPollMs
+  }
+
+  /** The monotonic time of the next request, if the worker has nothing to write before then. */
+  dueAtMs(freeSlots: number): number {
+    const maintenance = this.#maintenance
+    if (maintenance.hasMoreDue || maintenance.isInOutage) return 0
+    const atMs = Math.min(maintenance.dueAtMs, this.#notifications.dueAtMs)
+    if (freeSlots > 0) return Math.min(this.#nextTakeAtMs, atMs)
+    return Math.max(atMs, maintenance.lastAtMs + blockedPollMs)
+  }
+
+  /** @param releasesLeases the exchange ends leases, which may admit other jobs. */
+  nextRequest(freeSlots: number, releasesLeases: boolean, nowMs: number): FetchRequest {
+    const maintenance = this.#maintenance
+    const takesAnyway = releasesLeases || nowMs >= this.#nextTakeAtMs
+    if (this.#notifications.consume(nowMs, takesAnyway)) {
+      this.requestTake()
+      maintenance.request(this.#hasAddedLocally ? echoMaintenanceEveryMs : maintenanceEveryMs)
+      this.#hasAddedLocally = false
+    }
+    const runsMaintenance = maintenance.startIfDue(nowMs)
+    const waitsForBacklog =
+      maintenance.hasMoreDue && nowMs < this.#lastTakeAtMs + takeDuringBacklogMs
+    if (freeSlots <= 0 || waitsForBacklog) {
+      if (runsMaintenance || releasesLeases) this.#nextTakeAtMs = 0
+      return { tends: runsMaintenance }
+    }
+    if (!runsMaintenance && !releasesLeases && nowMs < this.#nextTakeAtMs) return {}
+    this.#mustTakeAgain = false
+    const limit = Math.min(freeSlots, this.#takeLimit)
+    // In V8, an object that begins with a spread gets a shape of its own, which deoptimizes the code that reads it.
+    const request = this.#limits.nextRequest(this.#lastGroup, limit) ?? {
+      take: { limit, after: this.#lastGroup, ...this.#nextLease() },
+    }
+    if (request.take !== undefined) this.#lastTakeAtMs = nowMs
+    return { tends: runsMaintenance, ...request }
+  }
+
+  onFailure(): void {
+    this.#maintenance.onFailure()
+  }
+
+  onResponse(request: FetchRequest, response: BatchExchangeResult): void {
+    const { tends: ranMaintenance = false, take, survey } = request
+    const { taken, isTruncated } = response
+    const nowMs = this.#clock.monotonicMs()
+    this.#maintenance.onResponse(ranMaintenance, response, nowMs)
+    if (take === undefined && survey === undefined) return
+    this.#notifications.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
+    const lastGroup = taken.at(-1)?.group
+    if (lastGroup !== undefined && !this.#limits.wasVisit) this.#lastGroup = lastGroup
+    if (isTruncated) this.#takeLimit = 2 * taken.length + 1
+    else if (taken.length > 0) this.#takeLimit = Math.min(takeMax, 2 * this.#takeLimit)
+    let pauseMs = Number.POSITIVE_INFINITY
+    if (survey !== undefined) pauseMs = this.#limits.onResponse(request, response)
+    else if (take !== undefined && 'limit' in take) {
       // The limit is divided equally among groups, so a take from several can be short although more jobs wait.
-      if (take !== undefined && 'limit' in take) {
-        if (taken.length === take.limit || taken.some(({ group }) => group !== lastGroup))
-          pauseMs = 0
-      }
-      nextTakeAtMs = mustTakeAgain || response.isTruncated ? 0 : nowMs + pauseMs
-    },
+      const isOfSeveralGroups = taken.some(({ group }) => group !== lastGroup)
+      if (taken.length === take.limit || isOfSeveralGroups) pauseMs = 0
+    }
+    this.#nextTakeAtMs = this.#mustTakeAgain || isTruncated ? 0 : nowMs + pauseMs
   }
 }
 
+/**
+ * A take normally counts the attempts of its jobs, which saves a write. It does not if a quota may refuse them, because a crash
+ * before their release would then use up an attempt that never started.
+ */
 function createLeaseTerms(
   { node, kind }: JobClientOptions,
   { ttlMs, attemptsMax }: WorkerOptions,
   workerId: string,
-): () => LeaseTerms {
+  { quotas }: Restrictions,
+): (shares?: readonly Share[]) => LeaseTerms {
   const nextLease = createLeaseNamer(node.runtime, workerId)
   const overridesStatus = kind === 'workflow'
-  const countedAttemptsMax = attemptsMax === undefined ? undefined : attemptsMax - 1
-  return () => ({ lease: nextLease(), ttlMs, pins: overridesStatus, countedAttemptsMax })
+  const allButLast = attemptsMax === undefined ? undefined : attemptsMax - 1
+  return (shares) => ({
+    lease: nextLease(),
+    ttlMs,
+    pins: overridesStatus,
+    countedAttemptsMax: quotas?.mayRefuse(shares) ? countsNoAttempt : allButLast,
+  })
 }
 
 /** Decides when a worker's exchange includes maintenance. */
@@ -252,50 +275,56 @@ const echoWithinMs = 10
  * keep finding nothing delays its reaction to the next one. The worker that gets the jobs never waits, and none waits if
  * notifications are `waitMsMax` apart.
  */
-interface NotificationBackoff {
-  onNotification(): void
-  /** The monotonic time at which to act on the pending notification, or infinity if there is none. */
-  dueAtMs(): number
-  /** The store will announce a job that this worker is already fetching, so notifications briefly wait for another take. */
-  expectEcho(): void
-  /** Clears the pending notification if it is due or a take is sent anyway, and returns whether it did. */
-  consume(nowMs: number, takesAnyway: boolean): boolean
-  /** Call this after every fetch, whatever triggered it. */
-  onFetched(hasFoundJobs: boolean): void
-}
-
-function createNotificationBackoff({ clock, random }: Runtime): NotificationBackoff {
-  let isPending = false
+class NotificationBackoff {
+  readonly #runtime: Runtime
+  #isPending = false
   /** Whether only a notification caused the current fetch. No other empty fetch counts as a miss. */
-  let isNotifiedFetch = false
-  let misses = 0
-  let notBeforeMs = 0
-  let echoUntilMs = 0
-  const dueAtMs = (): number =>
-    isPending ? Math.max(notBeforeMs, echoUntilMs) : Number.POSITIVE_INFINITY
-  return {
-    onNotification() {
-      isPending = true
-    },
-    dueAtMs,
-    expectEcho() {
-      echoUntilMs = clock.monotonicMs() + echoWithinMs
-    },
-    consume(nowMs, takesAnyway) {
-      if (!isPending || (nowMs < dueAtMs() && !takesAnyway)) return false
-      isPending = false
-      isNotifiedFetch = !takesAnyway
-      return true
-    },
-    onFetched(hasFoundJobs) {
-      if (hasFoundJobs) {
-        misses = 0
-        notBeforeMs = 0
-      } else if (isNotifiedFetch && ++misses > missesBeforeBackoff) {
-        const waitMs = Math.min(waitMsMax, (misses - missesBeforeBackoff) * waitMsPerMiss)
-        notBeforeMs = clock.monotonicMs() + waitMs * (1 - random.fraction('job-hint') / 2)
-      }
-      isNotifiedFetch = false
-    },
+  #isNotifiedFetch = false
+  #misses = 0
+  #notBeforeMs = 0
+  #echoUntilMs = 0
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+  }
+
+  /** The monotonic time at which to act on the pending notification, or infinity if there is none. */
+  get dueAtMs(): number {
+    if (!this.#isPending) return Number.POSITIVE_INFINITY
+    return Math.max(this.#notBeforeMs, this.#echoUntilMs)
+  }
+
+  onNotification(): void {
+    this.#isPending = true
+  }
+
+  /** The store will announce a job that this worker is already fetching, so notifications briefly wait for another take. */
+  expectEcho(): void {
+    this.#echoUntilMs = this.#runtime.clock.monotonicMs() + echoWithinMs
+  }
+
+  /** Clears the pending notification if it is due or a take is sent anyway, and returns whether it did. */
+  consume(nowMs: number, takesAnyway: boolean): boolean {
+    if (!this.#isPending || (nowMs < this.dueAtMs && !takesAnyway)) return false
+    this.#isPending = false
+    this.#isNotifiedFetch = !takesAnyway
+    return true
+  }
+
+  /** Call this after every fetch, whatever triggered it. */
+  onFetched(hasFoundJobs: boolean): void {
+    const { clock, random } = this.#runtime
+    const wasNotified = this.#isNotifiedFetch
+    this.#isNotifiedFetch = false
+    if (hasFoundJobs) {
+      this.#misses = 0
+      this.#notBeforeMs = 0
+      return
+    }
+    if (!wasNotified) return
+    this.#misses += 1
+    if (this.#misses <= missesBeforeBackoff) return
+    const waitMs = Math.min(waitMsMax, (this.#misses - missesBeforeBackoff) * waitMsPerMiss)
+    this.#notBeforeMs = clock.monotonicMs() + waitMs * (1 - random.fraction('job-hint') / 2)
   }
 }

@@ -32,12 +32,52 @@ export const hasLostLease = ({ receipt }: StoredJob): boolean =>
   receipt?.includes('@') === true && !/^\d+:/.test(receipt)
 
 /**
+ * The receipt of a release for a quota: `0:WORKER.NUMBER:READY:STARTED`, and the process of the previous attempt. The lease has
+ * overwritten since when the job is due, and whether it has ever started, so the receipt keeps both.
+ */
+export function formatDeferral(job: StoredJob): string {
+  const { lease = '', receipt, readyAtMs, createdAtMs } = job
+  const process = parseProcessName(receipt)
+  const facts = [lease.split('@')[0], readyAtMs ?? createdAtMs, Number(mayHaveStarted(job))]
+  return `0:${facts.join(':')}${process === undefined ? '' : `@${process}`}`
+}
+
+export function parseDeferral({
+  receipt,
+}: StoredJob): { readonly readyAtMs: number; readonly hasStarted: boolean } | undefined {
+  if (!receipt?.startsWith('0:')) return undefined
+  const [, , readyAtMs, started] = receipt.split(/[:@]/)
+  return { readyAtMs: Number(readyAtMs), hasStarted: started === '1' }
+}
+
+/**
+ * Whether a job that was just leased may have started before. The attempt count alone does not tell, because a shutdown,
+ * `runLater`, `crashesMax` and `retry` all lower it.
+ */
+export function mayHaveStarted(job: StoredJob): boolean {
+  const { attempt, receipt, entries, startedAtMs, changedAtMs } = job
+  if (attempt > 1) return true
+  // A cancellation and `retry` leave the receipt, but add to the journal.
+  if (parseDeferral(job)?.hasStarted === false) return entries > 0
+  return receipt !== undefined || (startedAtMs ?? changedAtMs) < changedAtMs
+}
+
+/** The store sets `startedAtMs` at the first lease, which may only have been to read the job's quotas. */
+export function readStartedAtMs(job: StoredJob): number | undefined {
+  const wasOnlyDeferred = job.state !== 'running' && parseDeferral(job)?.hasStarted === false
+  return wasOnlyDeferred ? undefined : job.startedAtMs
+}
+
+/**
  * How the attempts of a job with its own `attemptsMax` are stored: as the count minus an offset.
  *
  * The number is negative, and the offset says
  * whether the last attempt has started, which a take cannot tell because the store does not know the job's limit.
  */
 const offset = 2 ** 21
+
+/** As `countedAttemptsMax`, it is below every stored count, so the take counts no attempt. */
+export const countsNoAttempt: number = -4 * offset
 
 /** Returns the attempt count, whether or not it was stored with an offset. */
 export const decodeAttempt = (stored: number): number => stored & (offset - 1)

@@ -24,7 +24,9 @@ import { type JobMeta, parseMeta, type StoredEnd } from '../values.ts'
 import {
   decodeTakenAttempt,
   encodeAttempt,
+  formatDeferral,
   formatReceipt,
+  parseDeferral,
   readJobAttemptsMax,
 } from './lease-format.ts'
 
@@ -42,6 +44,8 @@ export interface LeaseHolder {
   readonly heartbeats: { checkExpiry(leased: LeasedJob): void }
   /** Called before a job is released whose work has not started. */
   onNotStarted(job: StoredJob): void
+  /** Called before a job is released because it is over a quota. */
+  onDeferred(job: StoredJob): void
   /** Called once, when the job is released, ended or lost. */
   onLeaseEnded(leased: LeasedJob): void
 }
@@ -60,6 +64,7 @@ export class LeasedJob implements Claim {
   #pending: PendingWrite[] = []
   #meta: JobMeta | undefined
   #writeCount = 0
+  #isDeferred = false
   #retainMinMs = 0
   /**
    * The journal's length as a heartbeat reported it. It may include the write in flight, so it is used only after that write's
@@ -80,6 +85,8 @@ export class LeasedJob implements Claim {
     this.#jobAttemptsMax = jobAttemptsMax
     this.attemptsMax = jobAttemptsMax ?? limits.attemptsMax
     this.job = attempt === job.attempt ? job : { ...job, attempt }
+    const deferral = parseDeferral(job)
+    if (deferral !== undefined) this.job = { ...this.job, readyAtMs: deferral.readyAtMs }
     this.journalLength = job.entries
     this.#progress = job.progress
   }
@@ -128,6 +135,13 @@ export class LeasedJob implements Claim {
   async releaseUnstarted(inMs: number, requeue?: boolean): Promise<void> {
     this.#holder.onNotStarted(this.job)
     await this.release(inMs, { attempt: this.job.attempt - 1 }, requeue)
+  }
+
+  /** Releases a job that is over a quota. It keeps its place, and uses no attempt. */
+  async defer(): Promise<void> {
+    this.#isDeferred = true
+    this.#holder.onDeferred(this.job)
+    await this.release(0, { attempt: this.job.attempt - 1 })
   }
 
   async end(end: StoredEnd, write?: ClaimWrite, retainMinMs = 0): Promise<ClaimWriteResult> {
@@ -189,7 +203,8 @@ export class LeasedJob implements Claim {
     const { seen, clears, keepsLater, entries, output, tags, progress, attempt, status, move } =
       writes.reduce(mergeWrites)
     this.#writeCount += 1
-    const receipt = formatReceipt(lease, this.#writeCount)
+    const isDeferral = this.#isDeferred && move !== undefined
+    const receipt = isDeferral ? formatDeferral(this.job) : formatReceipt(lease, this.#writeCount)
     const write = {
       id,
       lease,
@@ -283,7 +298,7 @@ export class LeasedJob implements Claim {
     internals.poller.publish({
       id,
       status,
-      attempt,
+      attempt: this.#isDeferred ? attempt - 1 : attempt,
       progress: this.#progress,
       result,
       createdAtMs,

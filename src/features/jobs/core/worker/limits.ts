@@ -3,7 +3,7 @@
  */
 import type { Share, SurveyResult } from '../../../../core/ports/jobs/job-exchange.ts'
 import type { RateRule } from '../../../../core/ports/rate-store.ts'
-import type { JobLimits, SharedOptions } from '../types.ts'
+import type { SharedLimits } from '../internal-types.ts'
 
 export interface Admission {
   readonly shares: readonly Share[]
@@ -23,11 +23,8 @@ export interface RateStates {
   readonly groups: ReadonlyMap<string, string | undefined>
 }
 
-export const isLimited = ({ permits, rate, groups }: SharedOptions): boolean =>
-  [permits, rate, groups?.permits, groups?.rate].some((limit) => limit !== undefined)
-
 /** After this time without a start, a rate limiter's state has no effect and can be deleted. */
-export function rateStateTtlMs(limits: JobLimits | undefined): number {
+export function rateStateTtlMs(limits: SharedLimits | undefined): number {
   if (limits?.rate === undefined) return 0
   const { count, everyMs, burst = count } = limits.rate.rule
   return Math.min(3_153_600_000_000, Math.ceil(everyMs * Math.max(2, burst / count)) + 1_000)
@@ -58,7 +55,7 @@ export function withLocalHandlers(
 }
 
 export function admit(
-  options: SharedOptions,
+  options: SharedLimits,
   groupCounts: SurveyResult,
   nowMs: number,
   slots: number,
@@ -110,7 +107,7 @@ interface Capacity {
 }
 
 function computeCapacity(
-  limits: JobLimits,
+  limits: SharedLimits,
   used: { running: number; rate: string | undefined },
   nowMs: number,
 ): Capacity {

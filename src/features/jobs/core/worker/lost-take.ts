@@ -10,6 +10,8 @@ import { hasLostLease } from './lease-format.ts'
 export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'signal'> {
   readonly lease: string
   readonly sentAtMs: number
+  /** The take has counted no attempt. */
+  readonly isUncounted: boolean
 }
 
 /** Never rejects. It gives up when the worker has stopped, or when the lease has expired. */
@@ -17,7 +19,7 @@ export async function recoverLostTake(
   client: JobClient,
   store: JobStore,
   options: WorkerOptions,
-  { lease, sentAtMs, ...retry }: LostTake,
+  { lease, sentAtMs, isUncounted, ...retry }: LostTake,
 ): Promise<readonly StoredJob[]> {
   const { node, name } = client.options
   const { runtime } = node
@@ -40,9 +42,11 @@ export async function recoverLostTake(
     )
     if (listing === undefined) return []
     jobs.push(...listing.jobs.filter((job) => job.lease === lease))
-    if (listing.next === undefined) return Promise.all(jobs.map((job) => asTaken(job, options)))
+    if (listing.next === undefined) break
     page = { ...page, after: listing.next }
   }
+  if (isUncounted) return jobs.map((job) => ({ ...job, attempt: job.attempt + 1 }))
+  return Promise.all(jobs.map((job) => asTaken(job, options)))
 }
 
 /**

@@ -10,7 +10,7 @@ import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { currentKeyId } from '../../../../core/primitives/encryption/keyring.ts'
 import type { Timer } from '../../../../core/runtime/clock.ts'
 import { processWide } from '../../../../core/runtime/modules/process-wide.ts'
-import type { AnnouncedDefinition, JobClient, SkippedJob } from '../internal-types.ts'
+import type { AnnouncedDefinition, JobClient, QuotaWait, SkippedJob } from '../internal-types.ts'
 import type { LiveWorker } from '../types.ts'
 import { parseWorkerId } from './lease-format.ts'
 
@@ -23,6 +23,8 @@ export interface AnnouncedWorker {
   readonly startedAtMs: number
   readonly definition?: AnnouncedDefinition | undefined
   readonly passedOn?: SkippedJob | undefined
+  /** Absent unless the name has quotas. */
+  readonly quotaWaits?: readonly QuotaWait[] | undefined
 }
 
 /** Stored format. */

@@ -7,6 +7,7 @@
 
 import { outcomeOf } from '../../../../core/errors/errors.ts'
 import { requireInteger } from '../../../../core/options/arguments.ts'
+import type { Take } from '../../../../core/ports/jobs/job-exchange.ts'
 import type { JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import { endStatuses } from '../../../../core/ports/jobs/stored-job.ts'
 import type { Part, Running } from '../../../../core/ports/node.ts'
@@ -16,12 +17,14 @@ import { createLifecycle } from '../../../../core/runtime/lifecycle/lifecycle.ts
 import { trackOutage } from '../../../../core/runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../../core/runtime/sleep.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
+import { QuotaAdmission } from '../quotas/admission.ts'
 import { getStoreClient } from '../store/store-client.ts'
 import { getWindDown } from '../waiting/wind-down.ts'
 import { registerWorker } from './dispatcher.ts'
 import { JobExecutor } from './executor.ts'
-import { createFetchPlanner, type FetchRequest, retryMaxMs } from './fetch-planner.ts'
-import { hasLostLease, newWorkerId } from './lease-format.ts'
+import { FetchPlanner, type FetchRequest, retryMaxMs } from './fetch-planner.ts'
+import { countsNoAttempt, hasLostLease, newWorkerId } from './lease-format.ts'
+import { getLiveLimits } from './live-limits.ts'
 import { recoverLostTake } from './lost-take.ts'
 import { getPresence, type Presence } from './presence.ts'
 import type { OutgoingWrites } from './result-writer.ts'
@@ -38,6 +41,7 @@ export interface JobWorker extends Running {
 
 interface RunningWorker {
   readonly executor: JobExecutor
+  readonly quotas: QuotaAdmission | undefined
   onResized(): void
   /** Stops fetching. Resolves when the worker has no jobs and no request in flight. */
   drain(): Promise<void>
@@ -53,6 +57,7 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
   const { node, name, kind } = client.options
   const { timers, clock } = node.runtime
   const task = `the worker of ${client.subject}`
+  const liveLimits = getLiveLimits(client)
   // Stored as an `AnnouncedWorker`. The getters keep each announcement current.
   const announced = {
     id: '',
@@ -61,13 +66,17 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
     ttlMs: options.ttlMs,
     startedAtMs: 0,
     get definition() {
-      const { retainMs, retainFailedMs, permits, rate, groups } = client.options
+      const { retainMs, retainFailedMs } = client.options
+      const { permits, rate, groups } = liveLimits.current
       const limits =
         (permits ?? rate ?? groups) === undefined ? undefined : { permits, rate, groups }
       return options.versions && { versions: options.versions(), retainMs, retainFailedMs, limits }
     },
     get passedOn() {
       return client.internals.lastSkipped
+    },
+    get quotaWaits() {
+      return running?.quotas?.waits
     },
   }
   let running: RunningWorker | undefined
@@ -108,7 +117,11 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
       if (lifecycle.stopping.aborted || drained !== undefined || running !== undefined) return
       announced.id = newWorkerId(node.runtime)
       announced.startedAtMs = Math.floor(clock.wallMs())
-      running = startWorker(client, options, store, { task, signal: lifecycle.signal, announced })
+      const announce = (): void => {
+        if (drained === undefined && !lifecycle.stopping.aborted) void presence?.set(announced)
+      }
+      const context = { task, signal: lifecycle.signal, announced, announce }
+      running = startWorker(client, options, store, context)
       const { executor } = running
       const snapshot = () => ({
         kind,
@@ -140,6 +153,8 @@ interface WorkerContext {
   readonly task: string
   readonly signal: AbortSignal
   readonly announced: { readonly id: string; readonly concurrency: number }
+  /** Call this when what the worker announces has changed. */
+  announce(): void
 }
 
 /**
@@ -150,7 +165,7 @@ function startWorker(
   client: JobClient,
   options: WorkerOptions,
   store: JobStore,
-  { task, signal, announced }: WorkerContext,
+  { task, signal, announced, announce }: WorkerContext,
 ): RunningWorker {
   const { node, name, kind } = client.options
   const { runtime } = node
@@ -163,18 +178,26 @@ function startWorker(
     signal,
   })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
-  const planner = createFetchPlanner(client.options, options, store, announced.id, () =>
-    executor.listJobsUsingPermits(),
-  )
+  const limits = getLiveLimits(client)
+  const quotas: QuotaAdmission | undefined =
+    options.quotasOf &&
+    new QuotaAdmission(client.options, { onOpened: () => onOpened(), onWaitsChanged: announce })
+  const planner: FetchPlanner = new FetchPlanner(client.options, options, store, announced.id, {
+    limits,
+    quotas,
+    listJobsUsingPermits: () => executor.listJobsUsingPermits(),
+  })
   const executor: JobExecutor = new JobExecutor(client, options, {
     store,
     storeClient,
     signal,
     onChange,
     onFailure,
-    onNotStarted: planner.onNotStarted,
-    onPermitFreed: planner.onPermitFreed,
-    onReleased: planner.markJobsAvailable,
+    quotas,
+    onNotStarted: (job) => planner.onNotStarted(job),
+    onDeferred: (job) => planner.onDeferred(job),
+    onPermitFreed: () => planner.onPermitFreed(),
+    onReleased: () => planner.markJobsAvailable(),
   })
   let lastRequest: { readonly outgoing: OutgoingWrites; readonly fetch: FetchRequest }
   /** Stays set until the whole response is handled, so that a drain cannot finish before its jobs are added. */
@@ -221,11 +244,12 @@ function startWorker(
     health.failed(error, { retryMs: Math.round(retryMs) })
   }
 
-  async function recover(lease: string, sentAtMs: number): Promise<void> {
+  async function recover(take: Take, sentAtMs: number): Promise<void> {
+    const isUncounted = take.countedAttemptsMax === countsNoAttempt
     isRecovering = true
-    const lost = { lease, sentAtMs, outage: health, backoff, signal }
+    const lost = { lease: take.lease, sentAtMs, isUncounted, outage: health, backoff, signal }
     for (const job of await recoverLostTake(client, store, options, lost))
-      executor.add(job, sentAtMs)
+      executor.add(job, sentAtMs, isUncounted)
     isRecovering = false
     onChange()
   }
@@ -256,9 +280,10 @@ function startWorker(
       health.recovered()
       planner.onResponse(lastRequest.fetch, response)
       lastRequest.outgoing.onResponse(response.written)
+      const isUncounted = lastRequest.fetch.take?.countedAttemptsMax === countsNoAttempt
       for (const job of response.taken) {
         if (hasLostLease(job)) node.observer.count('jobLeasesExpired', { name })
-        executor.add(job, sentAtMs)
+        executor.add(job, sentAtMs, isUncounted)
       }
       for (const child of response.unreported)
         runtime.tasks.spawn(task, async () => void (await client.internals.notifyParent(child)))
@@ -275,7 +300,7 @@ function startWorker(
       // The store may have leased jobs to this worker. Workflows let such leases expire, because listing their running runs
       // would also read all sleeping ones.
       if (take && kind === 'job' && outcomeOf(error) === 'unknown')
-        runtime.tasks.spawn(task, () => recover(take.lease, sentAtMs))
+        runtime.tasks.spawn(task, () => recover(take, sentAtMs))
       else if (onDrained) onChange()
     },
   })
@@ -284,30 +309,40 @@ function startWorker(
     mark()
     registration.wake()
   }
+  const onOpened = wakeAfter(() => planner.requestTake())
   const onLocal = {
-    added: wakeAfter(planner.onLocalAdd),
-    ready: wakeAfter(planner.markJobsAvailable),
+    added: wakeAfter(() => planner.onLocalAdd()),
+    ready: wakeAfter(() => planner.markJobsAvailable()),
     interrupted: () => executor.heartbeats.probeSoon(),
   }
   const subscriptions = [
-    store.watch(name, 'ready', wakeAfter(planner.onNotification)),
+    store.watch(
+      name,
+      'ready',
+      wakeAfter(() => planner.onNotification()),
+    ),
     store.watch(name, 'interrupted', onLocal.interrupted),
     client.internals.localNotifications.add((notification) => onLocal[notification]()),
+    limits.changes.add(onOpened),
+    limits.changes.add(announce),
   ]
   if (windDown) subscriptions.push(windDown.changes.add(onWindDownChange))
 
   return {
     executor,
+    quotas,
     onResized: onLocal.ready,
     drain: () =>
       new Promise((resolve) => {
         onDrained = resolve
+        quotas?.close()
         executor.drain()
         onChange()
       }),
     close(reason) {
       registration.leave()
       shared?.leave()
+      quotas?.close()
       executor.close(reason)
       for (const unsubscribe of subscriptions) unsubscribe()
     },

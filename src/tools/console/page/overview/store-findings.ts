@@ -166,6 +166,10 @@ function checkBacklog(info: NameInfo): Finding[] {
   ]
     .filter(Boolean)
     .join('')
+  if (health.quotas !== undefined) {
+    const remedy = `More workers will not help. Raise or reset the limiter (${health.quotas.join(', ')}), or check that its engine is available.`
+    return finding('warn', `${name} is held back by a quota`, remedy, more)
+  }
   if (isLimited(health)) {
     const remedy = `More workers will not help. Raise the limit (${limits?.text}), or look for ${kinds[kind].many} that run too long.`
     return finding('warn', `${name} is held back by a limit`, remedy, more)

@@ -43,7 +43,7 @@ export function Rules(): JSX.Element {
     <>
       <Head
         title="Rules"
-        say="Override policies, limiters, upstreams and instance weights without a deploy."
+        say="Override policies, limiters, jobs, upstreams and instance weights without a deploy."
       >
         <Search label="Target" text={search} change={setSearch} />
       </Head>
@@ -55,7 +55,8 @@ export function Rules(): JSX.Element {
         <Panel id="targets" title="Targets" aside={pluralize(targets.length, 'target')}>
           {output?.length === 0 ? (
             <EmptyState title="No process has opted in">
-              Call dynamicRules(node) in the processes that define policies, limiters or upstreams.
+              Call dynamicRules(node) in the processes that define policies, limiters, workers or
+              upstreams.
             </EmptyState>
           ) : (
             <Targets targets={targets} />

@@ -14,7 +14,7 @@ import { bucketStartMs } from '../../../../features/jobs/core/history/recorder.t
 import { resolveRetainMs } from '../../../../features/jobs/core/options.ts'
 import type { SharedOptions } from '../../../../features/jobs/core/types.ts'
 import { readAnnouncedWorkers } from '../../../../features/jobs/core/worker/presence.ts'
-import { describeLimits, findStrandedJob } from './obstacles.ts'
+import { describeLimits, findExhaustedQuotas, findStrandedJob } from './obstacles.ts'
 import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './types.ts'
 
 export type ReadHealth = (name: JobName, counts: JobCounts) => Promise<WorkHealth>
@@ -73,6 +73,7 @@ export function createHealthReader(node: HoldfastNode): (store: JobStore) => Pro
         leased,
         expired: Math.max(0, expired),
         limits: workers && describeLimits(workers),
+        quotas: workers && findExhaustedQuotas(workers),
         stranded: workers && (await findStrandedJob(store, name, workers, clock.wallMs())),
         workers: workers && { count: workers.length, concurrency },
         forgetsFailures: workers?.some(

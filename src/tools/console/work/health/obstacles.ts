@@ -1,10 +1,10 @@
 /**
- * Why work waits although it has workers: their limits, and jobs that none of them can run.
+ * Why work waits although it has workers: their limits and quotas, and jobs that none of them can run.
  */
 
 import type { JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import { hasEnded } from '../../../../core/ports/jobs/stored-job.ts'
-import type { SharedLimits } from '../../../../features/jobs/core/internal-types.ts'
+import type { QuotaWait, SharedLimits } from '../../../../features/jobs/core/internal-types.ts'
 import {
   type ListedWorker,
   skippedAgainWithinMs,
@@ -26,6 +26,30 @@ export function describeLimits(workers: readonly ListedWorker[]): WorkLimits | u
   const text = [...texts(limits), ...groupTexts].join(', ')
   const hasOthers = limits.rate !== undefined || groupTexts.length > 0
   return text === '' ? undefined : { text, permits: limits.permits, hasOthers }
+}
+
+const quotaWaitsOf = (workers: readonly ListedWorker[]): QuotaWait[] =>
+  workers.flatMap(({ quotaWaits }) => quotaWaits ?? [])
+
+const limitersOf = (waits: readonly QuotaWait[]): string[] =>
+  [...new Set(waits.map(({ limiter }) => limiter))].sort()
+
+/** The limiters for which jobs of these workers wait. */
+export function findExhaustedQuotas(workers: readonly ListedWorker[]): string[] | undefined {
+  const limiters = limitersOf(quotaWaitsOf(workers))
+  return limiters.length === 0 ? undefined : limiters
+}
+
+/** Why a waiting job of this group does not start. A worker names only its first few groups. */
+export function quotaNote(workers: readonly ListedWorker[], group: string): string | undefined {
+  const waits = quotaWaitsOf(workers)
+  const own = limitersOf(waits.filter(({ groups }) => groups.includes(group)))
+  const possible = limitersOf(waits.filter(({ groups, groupCount }) => groupCount > groups.length))
+  const quoted = (limiters: string[]): string => limiters.map((name) => `"${name}"`).join(' or ')
+  if (own.length > 0)
+    return `This job waits for a quota: it, or a job ahead of it in its group, is over the limiter ${quoted(own)}.`
+  if (possible.length === 0) return undefined
+  return `This job may wait for a quota: many groups are over the limiter ${quoted(possible)}.`
 }
 
 /** @param workers the live ones of `name`. */

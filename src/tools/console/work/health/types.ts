@@ -15,6 +15,8 @@ export interface WorkHealth {
   readonly leased?: number | undefined
   /** The limits of the newest live worker that has any. `text` describes them all. */
   readonly limits?: WorkLimits | undefined
+  /** The limiters for which jobs wait. Absent if there are none. */
+  readonly quotas?: readonly string[] | undefined
   /** A job that all live workers keep skipping. If `version` is absent, they cannot read it. */
   readonly stranded?: { readonly id: string; readonly version?: number | undefined } | undefined
   /** Whether a live worker retains failed work for less than `recentMs`. */

@@ -5,7 +5,9 @@
 import type { JournalEntry, StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import { readJournal } from '../../../../features/jobs/core/job-client.ts'
 import { decodeAttempt } from '../../../../features/jobs/core/worker/lease-format.ts'
+import { readAnnouncedWorkers } from '../../../../features/jobs/core/worker/presence.ts'
 import { type JobEntry, summarizeJournal } from '../../../../features/jobs/job/journal.ts'
+import { quotaNote } from '../health/obstacles.ts'
 import { findMissingVersion, readSnapshot } from '../runs/open-calls.ts'
 import type { WorkAttempt, WorkDetail } from '../types.ts'
 import { formatFailure } from '../values.ts'
@@ -34,8 +36,15 @@ export async function readJobDetail(context: ReadContext, job: StoredJob): Promi
   const isQueued = job.status === 'delayed' || job.status === 'waiting'
   const snapshot = isQueued ? await readSnapshot(store, context.nowMs, []) : undefined
   const version = snapshot && findMissingVersion(snapshot, name, job)
+  const workers =
+    job.status === 'waiting' && store.admin ? await readAnnouncedWorkers(store.admin) : []
+  const quota = quotaNote(
+    workers.filter((worker) => worker.name === name),
+    job.group,
+  )
   try {
     const { notes, ...decoded } = decodeJournal(context, job, journal.slice(0, job.entries))
+    if (quota !== undefined) notes.unshift(quota)
     if (version !== undefined)
       notes.unshift(`No live worker has version ${version}. Deploy one, so that the job can start.`)
     if (base.flags?.includes('paused')) notes.unshift(pausedNote(name))

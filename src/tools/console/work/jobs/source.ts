@@ -72,6 +72,10 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
         overdue > 0 && { label: 'Overdue', text: String(overdue) },
         health.expired > 0 && { label: 'Expired leases', text: String(health.expired) },
         health.limits !== undefined && { label: 'Limits', text: health.limits.text },
+        health.quotas !== undefined && {
+          label: 'Waits for quotas',
+          text: health.quotas.join(', '),
+        },
       ].filter((fact) => fact !== false),
       health,
     }

@@ -6,7 +6,10 @@ import type { JobKind, JobStore } from '../../../../core/ports/jobs/job-store.ts
 import { hasEnded, neverMs, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import type { JobError } from '../../../../features/jobs/core/types.ts'
 import { type JobValues, parseMeta, versionOf } from '../../../../features/jobs/core/values.ts'
-import { decodeAttempt } from '../../../../features/jobs/core/worker/lease-format.ts'
+import {
+  decodeAttempt,
+  readStartedAtMs,
+} from '../../../../features/jobs/core/worker/lease-format.ts'
 import type { JobEntry } from '../../../../features/jobs/job/journal.ts'
 import type { Entry } from '../../../../features/jobs/workflow/replay/entries.ts'
 import { expiryOf } from '../health/leases.ts'
@@ -98,7 +101,8 @@ export function decodeFinalError(values: JobValues, job: StoredJob): JobError | 
 }
 
 export function toFacts({ kind }: ReadContext, job: StoredJob): WorkFact[] {
-  const { state, status, createdAtMs, startedAtMs, changedAtMs, dueAtMs, group, priority } = job
+  const { state, status, createdAtMs, changedAtMs, dueAtMs, group, priority } = job
+  const startedAtMs = readStartedAtMs(job)
   const meta = parseMeta(job.meta)
   const { parent, version, traceparent } = meta
   const isFinished = hasEnded(status)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createFetchPlanner } from '../../../../../src/features/jobs/core/worker/fetch-planner.ts'
+import { FetchPlanner } from '../../../../../src/features/jobs/core/worker/fetch-planner.ts'
 
 const rate = { rule: { algorithm: 'bucket', count: 10, everyMs: 1_000 } }
 const jobsOf = (groups) => [...groups].map((group) => ({ group }))
@@ -9,12 +9,12 @@ function setUp(options = {}, workerOptions = {}) {
   const time = { ms: 1_000 }
   const clock = { monotonicMs: () => time.ms }
   const runtime = { clock, random: { fraction: () => 0.5 }, identity: { process: 'p' } }
-  const planner = createFetchPlanner(
+  const planner = new FetchPlanner(
     { kind: 'job', node: { runtime }, ...options },
     { ttlMs: 30_000, ...workerOptions },
     { pollMs: 5_000 },
     'w',
-    () => [],
+    { limits: { current: options ?? {} }, listJobsUsingPermits: () => [] },
   )
   function trip(atMs, response = {}, { slots = 4, releases = false, during = () => {} } = {}) {
     time.ms = atMs
@@ -78,7 +78,7 @@ describe('a take', () => {
 
   it('is repeated if a job was added while it was in flight', () => {
     const { planner, trip } = setUp()
-    trip(5_000, {}, { during: planner.onLocalAdd })
+    trip(5_000, {}, { during: () => planner.onLocalAdd() })
     expect(planner.dueAtMs(1)).toBe(0)
     expect(trip(5_100)).toMatchObject({ tends: false, take: {} })
     expect(planner.dueAtMs(1)).toBe(10_000)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createLimitPlanner } from '../../../../../src/features/jobs/core/worker/limit-planner.ts'
+import { LimitPlanner } from '../../../../../src/features/jobs/core/worker/limit-planner.ts'
 
 const rate = { rule: { algorithm: 'bucket', count: 10, everyMs: 1_000 } }
 const groupOf = (group, waiting, more = {}) => ({ group, waiting, running: 0, ...more })
@@ -7,10 +7,10 @@ const groupOf = (group, waiting, more = {}) => ({ group, waiting, running: 0, ..
 function setUp(limits, handlers = []) {
   const time = { ms: 1_000 }
   const runtime = { clock: { monotonicMs: () => time.ms }, random: { fraction: () => 0.5 } }
-  const planner = createLimitPlanner(
-    { ...limits, node: { runtime } },
+  const planner = new LimitPlanner(
+    runtime,
+    { limits: { current: limits }, listJobsUsingPermits: () => handlers },
     () => ({ lease: 'L' }),
-    () => handlers,
   )
   /** One round trip for three slots. `taken` has one letter for each job, which is its group. */
   function trip(groups, { taken = '', ...more } = {}) {

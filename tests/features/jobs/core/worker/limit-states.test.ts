@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest'
 import {
   admit,
-  isLimited,
   rateStateTtlMs,
   withLocalHandlers,
 } from '../../../../../src/features/jobs/core/worker/limits.ts'
@@ -125,10 +124,4 @@ it('keeps a rate state until it has no more effect', () => {
   expect(rates.map((rate) => rateStateTtlMs({ rate }))).toEqual([
     0, 3_000, 6_000, 3_153_600_000_000,
   ])
-})
-
-it('is limited by any one limit', () => {
-  const limits = [{ permits: 1 }, { rate: rateOf('bucket') }]
-  expect([...limits, ...limits.map((groups) => ({ groups }))].every(isLimited)).toBe(true)
-  expect([{}, { groups: {} }].some(isLimited)).toBe(false)
 })

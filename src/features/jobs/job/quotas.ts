@@ -1,0 +1,57 @@
+/**
+ * Calls the option `quotas` for a leased job, and validates what it returns.
+ */
+
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError, outcomeOf } from '../../../core/errors/errors.ts'
+import { shownValue } from '../../../core/options/arguments.ts'
+import { type Limit, toLimits } from '../../../core/resilience/limiter/limits.ts'
+import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
+import { parseMaybeAsync } from '../../../core/values/schema.ts'
+import type { Claim, JobQuotas } from '../core/internal-types.ts'
+import type { ConsumerConfig } from './consumer-config.ts'
+import { readInput } from './context.ts'
+
+/** A key cannot be empty, and the jobs without a group count as one group. */
+const noGroup = '(no group)'
+const noQuotas: JobQuotas = { limits: [] }
+
+/** Never rejects. */
+export async function readQuotas(config: ConsumerConfig, claim: Claim): Promise<JobQuotas> {
+  const { client, definition } = config
+  const { job, attemptsMax = config.attemptsMax } = claim
+  const decoded = readInput(config, claim)
+  // The attempt skips or fails such a job, without calling the handler.
+  if (!('input' in decoded) || job.attempt > attemptsMax) return noQuotas
+  let payload: unknown
+  try {
+    const parsed = parseMaybeAsync(definition.schema, decoded.input, `input of ${client.subject}`)
+    payload = parsed instanceof Promise ? await parsed : parsed
+  } catch (error) {
+    // The attempt must not parse the input again: after a transient failure it would run without its quotas.
+    const finalOutcome = outcomeOf(error) === 'invalid' ? 'invalid' : undefined
+    return { limits: [], failure: { error, finalOutcome } }
+  }
+  try {
+    return { limits: callQuotas(config, claim, payload) }
+  } catch (cause) {
+    const message = `quotas of ${client.subject} cannot be applied to "${job.id}": ${errorMessage(cause)}`
+    const error = new InvalidArgumentError(message, { cause })
+    return { limits: [], failure: { error, finalOutcome: 'invalid' } }
+  }
+}
+
+function callQuotas({ definition }: ConsumerConfig, { job }: Claim, payload: unknown): Limit[] {
+  const { id, group, tags, attempt } = job
+  const entries = definition.quotas?.(payload, {
+    id,
+    group: group || noGroup,
+    tags: { ...tags },
+    attempt,
+  })
+  if (Array.isArray(entries)) return entries.length === 0 ? [] : toLimits(entries)
+  const isAsync = catchRejection(entries, () => {})
+  throw new InvalidArgumentError(
+    `the function returned ${isAsync ? 'a promise' : shownValue(entries)}; expected a list of [limiter, key]`,
+  )
+}
