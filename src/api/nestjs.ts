@@ -23,6 +23,16 @@ export {
   WorkerHost,
   type WorkflowProcessor,
 } from '../adapters/nestjs/processor.ts'
+export {
+  Cached,
+  type CachedOptions,
+  CacheEvict,
+  type CacheEvictOptions,
+  Guarded,
+  type GuardedOptions,
+  Locked,
+  type LockedOptions,
+} from '../adapters/nestjs/provider-decorators.ts'
 export { Deadline, Idempotent, Limited, RequestValue } from '../adapters/nestjs/route-decorators.ts'
 export {
   getJobToken,

@@ -51,7 +51,12 @@ it.for(blocks.filter(({ isProgram }) => isProgram))('$place runs', async (sample
     code = code.replace(new RegExp(`\\b${port}\\b`, 'g'), String(await freePort()))
   }
   const target = ts.ScriptTarget.ES2022
-  const compilerOptions = { target, module: ts.ModuleKind.ESNext, verbatimModuleSyntax: true }
+  const compilerOptions = {
+    target,
+    module: ts.ModuleKind.ESNext,
+    verbatimModuleSyntax: true,
+    experimentalDecorators: true,
+  }
   writeFileSync(join(cwd, 'program.mjs'), ts.transpileModule(code, { compilerOptions }).outputText)
   const options = { cwd, env, timeout: 60_000, killSignal: 'SIGKILL' } as const
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['program.mjs'], options)

@@ -106,6 +106,11 @@ export function policy(
 ): Policy {
   requireNode(node)
   requireText('name of the policy', name, 200)
+  requireRules(name, rules)
+  return node.part('policy', name, { rules }, () => policyPart(node, name, rules))
+}
+
+export function requireRules(name: string, rules: readonly (Rule | ForeignPolicy)[]): void {
   if (!Array.isArray(rules)) {
     throw new InvalidArgumentError(
       `rules of the policy "${name}" are ${shownValue(rules)}; expected a list: [timeout({ … }), retry({ … })]`,
@@ -118,12 +123,11 @@ export function policy(
       `rule ${index + 1} of the policy "${name}" is ${shownValue(rule)}; expected one like timeout({ … })`,
     )
   }
-  return node.part('policy', name, { rules }, () => policyPart(node, name, rules))
 }
 
 const noOptions = {}
 
-function policyPart(
+export function policyPart(
   node: HoldfastNode,
   name: string,
   rules: readonly (Rule | ForeignPolicy)[],

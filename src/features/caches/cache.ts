@@ -47,6 +47,8 @@ import { createNearTier } from './near-tier.ts'
 import {
   type CacheOptions,
   type CacheSetOptions,
+  callLoad,
+  type GetOptions,
   type Load,
   type LoadAll,
   type OptionsWithLoad,
@@ -314,7 +316,7 @@ function createCachePart<Value>(
   }
 
   /** This is not `async`, so that a near hit can return the cached promise. */
-  function get(given: CacheKey, options?: Waiting): Promise<Value | undefined> {
+  function get(given: CacheKey, options?: GetOptions): Promise<Value | undefined> {
     try {
       requireOptions('options of get', options)
       checkSignalOption(node, getSubject, options)
@@ -326,7 +328,7 @@ function createCachePart<Value>(
       if (hit) return hit
       const storedKey = requireKey(key)
       const otherHit = mayBePlain && storedKey === key ? undefined : near?.get(storedKey)
-      return otherHit ?? reader.read(key, storedKey, options?.signal)
+      return otherHit ?? reader.read(key, storedKey, options?.signal, options?.[callLoad])
     } catch (error) {
       return Promise.reject(error)
     }
@@ -334,14 +336,14 @@ function createCachePart<Value>(
 
   async function getAll(
     keys: readonly CacheKey[],
-    options?: Waiting,
+    options?: GetOptions,
   ): Promise<(Value | undefined)[]> {
     if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, keysMax)
     requireOptions('options of getAll', options)
     checkSignalOption(node, `getAll() of the cache "${name}"`, options)
     if (options?.signal?.aborted) throw abortedWaitError(options.signal)
     return reader.readAll(
-      Array.from(keys, (key) => [keyText(key), requireKey(key)] as const),
+      Array.from(keys, (key) => [keyText(key), requireKey(key), options?.[callLoad]] as const),
       options?.signal,
     )
   }

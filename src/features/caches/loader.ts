@@ -19,7 +19,7 @@ import { createFailureNotices } from './loads/failure-notices.ts'
 import { createFills, type LoadResult } from './loads/fills.ts'
 import { createRefresh, type Refresh } from './loads/refreshes.ts'
 import { createSourceCalls } from './loads/source-calls.ts'
-import { retainMaxMs, type Settings } from './options.ts'
+import { type Load, retainMaxMs, type Settings } from './options.ts'
 import { rethrowInvalid, type SharedTier } from './shared-tier.ts'
 import { createSingleFlight, type Flight, type SingleFlight } from './single-flight.ts'
 import type { Source } from './source.ts'
@@ -31,6 +31,7 @@ export interface Loader {
     storedKey: string,
     since: number,
     signal: AbortSignal | undefined,
+    load?: Load<unknown>,
   ): Promise<LoadResult>
   /** Like `find`, but it neither reads nor fills the shared tier. */
   readonly bypass: Loader['find']
@@ -94,7 +95,12 @@ export function createLoader<Value>(
     }
   }
 
-  async function readOrLoad(key: string, storedKey: string, flight: Flight): Promise<LoadResult> {
+  async function readOrLoad(
+    key: string,
+    storedKey: string,
+    flight: Flight,
+    load?: Load<unknown>,
+  ): Promise<LoadResult> {
     // Allow for one crashed loader and its successor, even on an engine that counts in seconds.
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
@@ -124,7 +130,7 @@ export function createLoader<Value>(
         if (!(await hasLoadFailed())) return undefined
       }
       try {
-        return await fills.loadAndFill(key, { answer, requestedMs }, flight)
+        return await fills.loadAndFill(key, { answer, requestedMs }, flight, load)
       } catch (error) {
         // One waiter takes over from an abandoned load. So it does after a timeout or a refusal, when the source may be overloaded.
         const isHandedOver =
@@ -145,19 +151,24 @@ export function createLoader<Value>(
     )
   }
 
-  function loadUncached(key: string, _: string, flight: Flight): Promise<LoadResult> {
+  function loadUncached(
+    key: string,
+    _: string,
+    flight: Flight,
+    load?: Load<unknown>,
+  ): Promise<LoadResult> {
     const claim = { answer: { leftMs: 0 }, requestedMs: clock.monotonicMs() }
-    return calls.run(() => fills.loadAndFill(key, claim, flight))
+    return calls.run(() => fills.loadAndFill(key, claim, flight, load))
   }
 
   const coalesced =
     (among: SingleFlight<LoadResult>, work: typeof readOrLoad): Loader['find'] =>
-    (key, storedKey, since, signal) =>
+    (key, storedKey, since, signal, load) =>
       slots.waitFor(key, async () => {
         let isOwn = false
         function begin(flight: Flight): Promise<LoadResult> {
           isOwn = true
-          return work(key, storedKey, flight)
+          return work(key, storedKey, flight, load)
         }
         // A stopping node may refuse the caller that began the flight, and still admit this one.
         const join = (): Promise<LoadResult> =>

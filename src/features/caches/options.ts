@@ -48,6 +48,16 @@ export interface CacheSetOptions {
 
 export type Load<Value> = (key: string, options: CacheLoadOptions) => Promise<Value>
 
+export const callLoad: unique symbol = Symbol.for('holdfast.callLoad')
+
+/**
+ * How `@Cached` gives one `get` a `load` of its own, in place of the cache's. Only a load or a refresh that this call begins uses
+ * it. The cache must have neither `loadAll` nor `save`.
+ */
+export interface GetOptions extends Waiting {
+  readonly [callLoad]?: Load<unknown>
+}
+
 /** Loads 1 to 1_000 distinct keys. A key that the map lacks is "not found", or has failed if the map has keys that were not asked for. */
 export type LoadAll<Value> = (
   keys: string[],

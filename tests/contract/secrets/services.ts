@@ -9,6 +9,7 @@ import {
   stateMachine,
 } from '../../../src/api/coordination.ts'
 import { traced } from '../../../src/api/hono.ts'
+import { Cached, CacheEvict, Guarded, Locked } from '../../../src/api/nestjs.ts'
 import { policy, retry } from '../../../src/api/resilience.ts'
 import {
   client,
@@ -23,6 +24,7 @@ import {
 } from '../../../src/api/services.ts'
 import { check } from '../harness/checks.ts'
 import { pathOf } from '../probes/compute/shared.ts'
+import { provider } from '../probes/services/decorators.probe.ts'
 import { httpPeer, untilListed } from '../probes/services/peers.ts'
 import { data, fail, headers, mismatch, type SecretsCase, schema, secret } from './audit.ts'
 
@@ -145,6 +147,20 @@ export const serviceCases: Record<string, SecretsCase> = {
       .post('/parse', (context) => context.req.json())
     await node.start()
     for (const path of ['ok', 'parse']) await app.request(`/${path}?card=${secret}`, post(secret))
+  },
+
+  async 'method decorators'({ node, fails }) {
+    const key = ({ id }) => id
+    const decorators = [
+      Cached('cards', { key, freshMs: 60_000 }),
+      CacheEvict('cards', { key }),
+      Locked('cards', { key }),
+      Guarded('cards', { key, rules: [retry({ attemptsMax: 2, idempotent: true })] }),
+    ]
+    const cards = provider({ node }, decorators, ({ id }) => (id === 'bad' ? fail() : data))
+    await cards.run({ id: 'good', data })
+    await fails(() => cards.run({ id: 'bad', data }))
+    await fails(() => cards.run({ id: data }))
   },
 
   async 'resilience policies'({ node, fails }) {

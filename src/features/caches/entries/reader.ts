@@ -12,15 +12,21 @@ import type { Pending } from '../invalidation/pending.ts'
 import type { Loader } from '../loader.ts'
 import type { LoadResult } from '../loads/fills.ts'
 import type { NearTier } from '../near-tier.ts'
-import type { Settings } from '../options.ts'
+import type { Load, Settings } from '../options.ts'
 import { readsMax, type SharedTier } from '../shared-tier.ts'
 import type { Tags } from './tags.ts'
 import { selectVersion, type VersionAnswer } from './versions.ts'
 
 export interface Reader<Value> {
-  read(key: string, storedKey: string, signal: AbortSignal | undefined): Promise<Value | undefined>
+  /** @param load replaces that of the cache. */
+  read(
+    key: string,
+    storedKey: string,
+    signal: AbortSignal | undefined,
+    load?: Load<unknown>,
+  ): Promise<Value | undefined>
   readAll(
-    keys: readonly (readonly [key: string, storedKey: string])[],
+    keys: readonly (readonly [key: string, storedKey: string, load: Load<unknown> | undefined])[],
     signal: AbortSignal | undefined,
   ): Promise<(Value | undefined)[]>
   /** Whether a read would have been served from this answer. */
@@ -73,6 +79,7 @@ export function createReader<Value>(
     key: string,
     storedKey: string,
     signal: AbortSignal | undefined,
+    load?: Load<unknown>,
     batched?: Promise<CacheAnswer>,
     finder: Finder | undefined = loads,
   ): Promise<Value | undefined> {
@@ -94,7 +101,7 @@ export function createReader<Value>(
         if (leftMs >= entry.expiredMs) {
           countHit(storedKey, entry, leftMs)
           if (leftMs <= entry.refreshMs)
-            loads?.refresh(key, storedKey, entry.refreshMs, response.hasOthers)
+            loads?.refresh(key, storedKey, entry.refreshMs, response.hasOthers, load)
           near?.set(
             storedKey,
             entry.value,
@@ -119,9 +126,11 @@ export function createReader<Value>(
     }
     counters.forRead(storedKey).misses += 1
     if (!finder) return undefined
-    const found = isBypassed ? undefined : await finder.find(key, storedKey, requestedAt, signal)
+    const found = isBypassed
+      ? undefined
+      : await finder.find(key, storedKey, requestedAt, signal, load)
     if (!found || pending.hasKey(storedKey) || pending.hasTagOf(found.text, requestedAt)) {
-      const { text } = await finder.bypass(key, storedKey, requestedAt, signal)
+      const { text } = await finder.bypass(key, storedKey, requestedAt, signal, load)
       return (await entries.decode(text)).value
     }
     const { text, endsMs, currentAt, currentAtMs, unstored } = found
@@ -151,12 +160,12 @@ export function createReader<Value>(
     const finder = loads && findInTurns(loads, signal)
     const recent = followers.mayShareLoads() ? near : undefined
     return Promise.all(
-      keys.map(async ([key, storedKey]) => {
+      keys.map(async ([key, storedKey, load]) => {
         const hit = recent?.getBypassed(storedKey)
         if (hit) return hit
         counters.forRead(storedKey).misses += 1
         if (!finder) return undefined
-        const found = await finder.bypass(key, storedKey, since, signal)
+        const found = await finder.bypass(key, storedKey, since, signal, load)
         const { text, endsMs, currentAt, currentAtMs = 0 } = found
         const { value, refreshMs } = await entries.decode(text)
         if (pending.hasKey(storedKey) || pending.hasTagOf(text, since)) return value
@@ -179,8 +188,8 @@ export function createReader<Value>(
     const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
     let next = 0
     const values = keys.map(
-      ([key, storedKey], index) =>
-        hits[index] ?? read(key, storedKey, undefined, answerAt(next++), finder),
+      ([key, storedKey, load], index) =>
+        hits[index] ?? read(key, storedKey, undefined, load, answerAt(next++), finder),
     )
     return untilAborted(Promise.all(values), signal)
   }

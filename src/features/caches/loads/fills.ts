@@ -13,7 +13,7 @@ import type { EntryCodec } from '../entry.ts'
 import { resetTagsOf } from '../invalidation/follows.ts'
 import { spellingTags } from '../invalidation/spellings.ts'
 import type { Unstored } from '../near-tier.ts'
-import type { Settings } from '../options.ts'
+import type { Load, Settings } from '../options.ts'
 import type { SharedTier } from '../shared-tier.ts'
 import type { Flight } from '../single-flight.ts'
 import type { FailureNotices } from './failure-notices.ts'
@@ -41,7 +41,13 @@ export interface Fills {
   /** Reads a key, and asks for its lease if it has at most `staleMs` left. */
   claim(storedKey: string, staleMs: number): Promise<CacheAnswer>
   /** Stores the value if the claim got the lease. After an error, the caller still holds that lease. */
-  loadAndFill(key: string, claim: Claim, flight: Flight, isRefresh?: boolean): Promise<LoadResult>
+  loadAndFill(
+    key: string,
+    claim: Claim,
+    flight: Flight,
+    load?: Load<unknown>,
+    isRefresh?: boolean,
+  ): Promise<LoadResult>
   /** Errors are ignored, because an unreleased lease expires. */
   release(lease: FillRight | undefined): Promise<void>
   /** Releases the lease, and tells the waiters that no value will come. */
@@ -103,7 +109,7 @@ export function createFills<Value>(
       sourceCalls.expect(answer)
       return answer
     },
-    async loadAndFill(key, claim, flight, isRefresh = false) {
+    async loadAndFill(key, claim, flight, load, isRefresh = false) {
       const lease = claim.answer?.right
       const position = lease && (await tags.position())
       const resetTags = lease && mappings.length > 0 ? await resetTagsOf(shared) : []
@@ -114,6 +120,7 @@ export function createFills<Value>(
       const request: LoadRequest = {
         key,
         flight,
+        load,
         isRefresh,
         tagKeys: [...resetTags, ...keyTags],
         freshMs: undefined,

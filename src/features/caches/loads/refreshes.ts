@@ -7,7 +7,7 @@ import { heldLocks } from '../../../core/runtime/lifecycle/continuation.ts'
 import type { CacheContext } from '../context.ts'
 import { selectVersion } from '../entries/versions.ts'
 import { refreshSlotsOf } from '../load-slots.ts'
-import { retainMaxMs, type Settings } from '../options.ts'
+import { type Load, retainMaxMs, type Settings } from '../options.ts'
 import { createSingleFlight, type Flight } from '../single-flight.ts'
 import { batchKeysMax } from './batches.ts'
 import type { Fills } from './fills.ts'
@@ -16,7 +16,13 @@ import type { Fills } from './fills.ts'
  * Does nothing if another caller is loading, or the remaining TTL now exceeds `staleMs`.
  * @param hasOthers the entry holds several versions, so the store does not know the TTL of this one.
  */
-export type Refresh = (key: string, storedKey: string, staleMs: number, hasOthers?: boolean) => void
+export type Refresh = (
+  key: string,
+  storedKey: string,
+  staleMs: number,
+  hasOthers?: boolean,
+  load?: Load<unknown>,
+) => void
 
 /** After a failed refresh, no process refreshes that key for this long. */
 const failedPauseMs = 1_000
@@ -37,7 +43,7 @@ export function createRefresh<Value>(
 
   /** @returns whether it has loaded. */
   async function reload(
-    [key, storedKey, staleMs, hasOthers]: Parameters<Refresh>,
+    [key, storedKey, staleMs, hasOthers, load]: Parameters<Refresh>,
     flight: Flight,
   ): Promise<boolean> {
     const requestedMs = node.runtime.clock.monotonicMs()
@@ -47,7 +53,7 @@ export function createRefresh<Value>(
       return false
     }
     try {
-      await fills.loadAndFill(key, { answer, requestedMs }, flight, true)
+      await fills.loadAndFill(key, { answer, requestedMs }, flight, load, true)
     } catch (error) {
       if (!stopped.aborted) {
         node.observer.event('cacheRefreshFailed', { cache: name, ...errorFields(error) })

@@ -26,6 +26,8 @@ import { createBatches } from './batches.ts'
 export interface LoadRequest {
   readonly key: string
   readonly flight: Flight
+  /** Replaces that of the cache. */
+  readonly load: SourceLoad | undefined
   readonly isRefresh: boolean
   tagKeys: readonly string[]
   freshMs: number | undefined
@@ -105,7 +107,7 @@ export function createSourceCalls<Value>(
 
   const loadOne = (request: LoadRequest): Promise<unknown> =>
     call([request], request.flight, (signal) =>
-      (load as SourceLoad)(request.key, {
+      (request.load ?? (load as SourceLoad))(request.key, {
         get signal() {
           return signal()
         },
