@@ -34,7 +34,7 @@ import {
 } from './client.ts'
 import type { ExistingRabbitmqQueue } from './options.ts'
 import type { Broker } from './queue/broker.ts'
-import { rabbitmqConsumer } from './queue/consumer.ts'
+import { Consumer } from './queue/consumer.ts'
 import { createDeadLetters, type DeadLetters } from './queue/dead-letters.ts'
 import { waitMsMax, waitRounding } from './queue/names.ts'
 import { type OpenedQueue, openQueue } from './queue/opened-queue.ts'
@@ -144,7 +144,7 @@ export function rabbitmqQueues(
       closed.signal.throwIfAborted()
       const { queue } = state
       const connection = connectionFor(options.ttlMs)
-      const messageSource = rabbitmqConsumer({
+      const messageSource = new Consumer({
         ...options,
         runtime,
         capabilities,

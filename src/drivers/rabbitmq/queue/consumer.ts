@@ -1,6 +1,6 @@
 /**
  * A push consumer. RabbitMQ delivers up to the prefetch count, and redelivers unacknowledged messages when the channel closes.
- * The consumer resubscribes after a lost channel. `settlements.ts` settles each delivery.
+ * The consumer resubscribes after a lost channel. `deliveries.ts` has the states of a delivery, and `settlements.ts` settles it.
  */
 
 import type {
@@ -11,8 +11,9 @@ import type {
   Settlement,
 } from '../../../core/ports/queue-store.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { sharedAbortController } from '../../../core/runtime/lifecycle/shared-signal.ts'
-import { notifier } from '../../../core/runtime/notifier.ts'
+import { type Notifier, notifier } from '../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
@@ -21,8 +22,14 @@ import type { AmqpChannel, AmqpMessage } from '../client.ts'
 import { amqpError, isMissing, missingError } from '../errors.ts'
 import { decodeMessage, isUncountedRedelivery } from '../wire/message.ts'
 import { type Subscription, subscription } from '../wire/subscription.ts'
+import {
+  Deliveries,
+  type DeliveryState,
+  isBeingReplaced,
+  type PendingDelivery,
+} from './deliveries.ts'
 import type { OpenedQueue } from './opened-queue.ts'
-import { backoff, createSettler, type PendingDelivery } from './settlements.ts'
+import { backoff, createSettler } from './settlements.ts'
 
 export interface ConsumerOptions extends ReceiveOptions {
   readonly runtime: Runtime
@@ -37,217 +44,254 @@ export interface ConsumerOptions extends ReceiveOptions {
   addInFlight(delta: number): void
 }
 
-export interface Consumer extends Inflow {
-  /** Resolves when it has stopped, by itself or with its store. */
-  readonly ended: Promise<void>
-}
-
 /** Held messages beyond this take capacity from the handlers. */
 const heldMax = 100
 const uncountedRetry = { outcome: 'retry', delayMs: 0, counts: false } as const
 
-const isUncountedRetry = (how: Settlement): boolean =>
-  how.outcome === 'retry' && how.delayMs === 0 && how.counts === false
-
-export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
-  requireReceive(options, options.capabilities)
-  const { runtime, inFlightMax, receiver, closed, queue, takeLimit } = options
-  const { clock, timers, random } = runtime
-  const name = queue.topology.consumed().queue
-  /** The messages that the receiver is handling, by receipt. */
-  const delivered = new Map<string, PendingDelivery>()
-  /** Ready for the receiver, when it has capacity. */
-  let waiting: PendingDelivery[] = []
-  /** Those whose copy could not be stored at once. The server sends others in their place. */
-  const held = new Set<PendingDelivery>()
+export class Consumer implements Inflow {
+  /** Resolves when it has stopped, by itself or with its store. */
+  readonly ended: Promise<void>
+  readonly #options: ConsumerOptions
+  readonly #queueName: string
+  readonly #deliveries = new Deliveries()
   /**
-   * Messages that a copy without a delay is replacing. No handler starts meanwhile: a copy can arrive before its original is
-   * acknowledged, and a handler that crashed then would leave both in the queue.
+   * Deliveries whose copy could not be stored at once. The server sends others in their place until they are finished,
+   * whichever states they pass through.
    */
-  const replacing = new Set<PendingDelivery>()
-  /** By message id, the originals of delayed retries. Only their own copies wait for them, so that failures slow no other message. */
-  const retrying = new Map<string, PendingDelivery>()
-  let unfinished = 0
-  const changed = notifier(timers)
-  // Each held message listens to it.
-  const stopping = sharedAbortController()
-  const over = stopping.signal
-  const stop = (): void => stopping.abort()
-  closed.addEventListener('abort', stop)
-  const consuming = options.outages(`the consumer of the RabbitMQ queue "${name}"`)
-  let current: Subscription | undefined
-  let isTopUpDeferred = false
+  readonly #held = new Set<PendingDelivery>()
+  /** Each held message listens to it. */
+  readonly #stopping = sharedAbortController()
+  readonly #stopped: Promise<undefined>
+  readonly #finished: Notifier
+  readonly #outage: Outage
+  readonly #settle: ReturnType<typeof createSettler>
+  readonly #beginStop = (): void => this.#stopping.abort()
+  readonly #newMessageId = (): string => this.#options.runtime.random.id('foreign-message')
+  #subscription: Subscription | undefined
+  #unfinishedCount = 0
   /** What `takeLimit` has allowed so far. */
-  let prefetch = takeLimit === undefined ? inFlightMax : 0
-  const stopped = new Promise<undefined>((resolve) => {
-    over.addEventListener('abort', () => resolve(undefined), { once: true })
-  })
-  const newId = (): string => random.id('foreign-message')
-  const settle = createSettler({
-    runtime,
-    queue,
-    over,
-    stopped,
-    closed,
-    finish,
-    outage: options.outages(`moving retries and dead letters of the RabbitMQ queue "${name}"`),
-    hold(entry) {
-      held.add(entry)
-      endReplacement(entry)
-      topUp()
-    },
-    redeliver(entry) {
-      waiting.unshift(entry)
-      topUp()
-    },
-  })
+  #prefetch: number
+  #isTopUpScheduled = false
 
-  function onMessage(from: Subscription, raw: AmqpMessage): void {
-    const received = decodeMessage(raw, clock.wallMs(), newId)
-    const entry = { received, from, attempt: received.attempts, isLost: false }
-    queue.depth.onDelivered(received.envelope.at)
-    options.addInFlight(1)
-    unfinished += 1
-    // A copy stores the attempt that crashed. Without it, a poison message would never reach `attemptsMax`.
-    const needsCopy = isUncountedRedelivery(raw) && queue.existing?.retries !== 'hold'
-    if (needsCopy) replacing.add(entry)
-    if (over.aborted || needsCopy) void settle(entry, uncountedRetry)
-    else if (canDeliver() && isReady(entry) && !waiting.some(isReady)) deliver(entry)
-    else waiting.push(entry)
-    if (prefetch < inFlightMax) topUp()
-  }
-
-  function isReady({ received }: PendingDelivery): boolean {
-    return !retrying.has(received.message.id)
-  }
-
-  function canDeliver(): boolean {
-    return delivered.size < inFlightMax && replacing.size === 0
-  }
-
-  function deliver(entry: PendingDelivery): void {
-    const { message, envelope } = entry.received
-    const receipt = random.id('receipt')
-    delivered.set(receipt, entry)
-    receiver.delivered({ message, receipt, attempt: entry.attempt, publishedAtMs: envelope.at })
-  }
-
-  function finish(entry: PendingDelivery): void {
-    unfinished -= 1
-    options.addInFlight(-1)
-    changed.notify()
-    if (held.delete(entry)) topUp()
-    endReplacement(entry)
-  }
-
-  function endReplacement(entry: PendingDelivery): void {
-    const { id } = entry.received.message
-    const wasRetrying = retrying.get(id) === entry && retrying.delete(id)
-    if (replacing.delete(entry) || wasRetrying) topUp()
-  }
-
-  function lose(from: Subscription): void {
-    replacing.clear()
-    retrying.clear()
-    for (const entry of waiting.filter((other) => other.from === from)) finish(entry)
-    waiting = waiting.filter((other) => other.from !== from)
-    for (const [receipt, entry] of delivered) {
-      if (entry.from !== from || entry.isLost) continue
-      entry.isLost = true
-      receiver.lost(receipt)
-    }
-  }
-
-  /** The prefetch count cannot be lowered, and each increase costs a further consumer, so it at least doubles. */
-  function growPrefetch(): void {
-    if (takeLimit === undefined || prefetch === inFlightMax) return
-    const inFlight = Math.min(delivered.size, inFlightMax)
-    const allowed = inFlight + takeLimit.reserve({ free: inFlightMax - inFlight, inFlight })
-    takeLimit.release()
-    if (allowed >= Math.min(2 * prefetch, inFlightMax)) prefetch = allowed
-  }
-
-  /** Lost deliveries use capacity until they are settled. The current channel may then prefetch more. */
-  function topUp(): void {
-    if (isTopUpDeferred) return
-    isTopUpDeferred = true
-    timers.defer(() => {
-      isTopUpDeferred = false
-      while (!over.aborted && canDeliver()) {
-        const index = waiting.findIndex(isReady)
-        if (index === -1) break
-        deliver(waiting.splice(index, 1)[0] as PendingDelivery)
-      }
-      if (over.aborted || current === undefined) return
-      let lost = 0
-      for (const { from } of delivered.values()) lost += from === current ? 0 : 1
-      growPrefetch()
-      current.raisePrefetch(prefetch - lost)
-      current.setExtraPrefetch(Math.min(held.size, heldMax))
+  constructor(options: ConsumerOptions) {
+    requireReceive(options, options.capabilities)
+    const { runtime, closed, queue } = options
+    const name = queue.topology.consumed().queue
+    const stopping = this.#stopping.signal
+    this.#options = options
+    this.#queueName = name
+    this.#prefetch = options.takeLimit === undefined ? options.inFlightMax : 0
+    this.#finished = notifier(runtime.timers)
+    this.#outage = options.outages(`the consumer of the RabbitMQ queue "${name}"`)
+    this.#stopped = new Promise((resolve) => {
+      stopping.addEventListener('abort', () => resolve(undefined), { once: true })
     })
+    this.#settle = createSettler({
+      runtime,
+      queue,
+      stopping,
+      stopped: this.#stopped,
+      closed,
+      outage: options.outages(`moving retries and dead letters of the RabbitMQ queue "${name}"`),
+      hold: (delivery) => this.#hold(delivery),
+      redeliver: (delivery) => this.#redeliver(delivery),
+      finish: (delivery) => this.#finish(delivery),
+    })
+    closed.addEventListener('abort', this.#beginStop)
+    this.ended = new Promise((resolve) =>
+      runtime.timers.defer(() => void this.#run().then(resolve)),
+    )
+  }
+
+  readonly settle: Inflow['settle'] = async (receipt, settlement) => {
+    requireSettlement(settlement, this.#options.capabilities)
+    const delivery = this.#deliveries.handling.get(receipt)
+    if (delivery === undefined) return 'lost'
+    this.#deliveries.setState(delivery, stateDuring(settlement))
+    if (this.#deliveries.waiting.length > 0 || delivery.from !== this.#subscription) this.#topUp()
+    return this.#settle(delivery, settlement)
+  }
+
+  readonly stop = (): Promise<void> => {
+    this.#beginStop()
+    return this.ended
+  }
+
+  get #isStopping(): boolean {
+    return this.#stopping.signal.aborted
+  }
+
+  async #run(): Promise<void> {
+    const { runtime, queue } = this.#options
+    for (let failures = 1; !this.#isStopping; failures++) {
+      try {
+        const channel = await this.#connect()
+        if (channel === undefined) break
+        const current = subscription(
+          channel,
+          this.#queueName,
+          runtime,
+          (from, raw) => this.#onMessage(from, raw),
+          this.#outage.recovered,
+        )
+        this.#subscription = current
+        this.#topUp()
+        await Promise.race([current.ended, this.#stopped])
+        if (this.#isStopping) break
+        this.#outage.failed(toConsumerError(current.failure(), queue))
+        if (current.hasBegun()) failures = 1
+        this.#onChannelClosed(current)
+      } catch (error) {
+        if (!this.#isStopping) this.#outage.failed(error)
+      }
+      this.#subscription = undefined
+      const pauseMs = backoffMs(backoff, runtime.random, 'subscribe', failures)
+      await sleep(runtime.timers, pauseMs, { signal: this.#stopping.signal }).catch(() => {}) // the consumer has stopped
+    }
+    await this.#shutDown()
   }
 
   /** @returns `undefined` if the consumer stops first. */
-  async function connect(): Promise<AmqpChannel | undefined> {
-    const connecting = consuming.watch(options.connect())
-    const channel = await Promise.race([connecting, stopped])
+  async #connect(): Promise<AmqpChannel | undefined> {
+    const connecting = this.#outage.watch(this.#options.connect())
+    const channel = await Promise.race([connecting, this.#stopped])
     if (channel === undefined) connecting.then((late) => late.close()).catch(() => {}) // the consumer has stopped
     return channel
   }
 
-  async function run(): Promise<void> {
-    for (let failures = 1; !over.aborted; failures++) {
-      try {
-        const channel = await connect()
-        if (channel === undefined) break
-        current = subscription(channel, name, runtime, onMessage, consuming.recovered)
-        topUp()
-        await Promise.race([current.ended, stopped])
-        if (over.aborted) break
-        consuming.failed(toConsumerError(current.failure(), queue))
-        if (current.hasBegun()) failures = 1
-        lose(current)
-      } catch (error) {
-        if (!over.aborted) consuming.failed(error)
-      }
-      current = undefined
-      const pauseMs = backoffMs(backoff, random, 'subscribe', failures)
-      await sleep(timers, pauseMs, { signal: over }).catch(() => {}) // the consumer has stopped
-    }
-    await end(current)
-  }
-
-  async function end(last: Subscription | undefined): Promise<void> {
+  /** Hands back the waiting messages, and keeps the channel open for the others, unless the store closes. */
+  async #shutDown(): Promise<void> {
+    const { closed } = this.#options
+    const last = this.#subscription
     if (!closed.aborted) {
       await last?.cancel()
-      void last?.ended.then(() => lose(last))
-      for (const entry of waiting.splice(0)) void settle(entry, uncountedRetry)
+      void last?.ended.then(() => this.#onChannelClosed(last))
+      for (const delivery of [...this.#deliveries.waiting]) this.#handBack(delivery, 'settling')
     }
-    while (unfinished > 0 && !closed.aborted) await changed.wait({ signal: closed })
-    if (last !== undefined) lose(last)
-    closed.removeEventListener('abort', stop)
+    while (this.#unfinishedCount > 0 && !closed.aborted)
+      await this.#finished.wait({ signal: closed })
+    if (last !== undefined) this.#onChannelClosed(last)
+    closed.removeEventListener('abort', this.#beginStop)
     await last?.close()
   }
 
-  const ended = new Promise<void>((resolve) => timers.defer(() => void run().then(resolve)))
-  return {
-    ended,
-    async settle(receipt, settlement) {
-      requireSettlement(settlement, options.capabilities)
-      const entry = delivered.get(receipt)
-      if (entry === undefined) return 'lost'
-      delivered.delete(receipt)
-      if (isUncountedRetry(settlement)) replacing.add(entry)
-      else if (settlement.outcome === 'retry' && settlement.delayMs > 0)
-        retrying.set(entry.received.message.id, entry)
-      if (waiting.length > 0 || entry.from !== current) topUp()
-      return settle(entry, settlement)
-    },
-    stop() {
-      stop()
-      return ended
-    },
+  #onMessage(from: Subscription, raw: AmqpMessage): void {
+    const { runtime, queue, inFlightMax } = this.#options
+    const received = decodeMessage(raw, runtime.clock.wallMs(), this.#newMessageId)
+    const delivery: PendingDelivery = {
+      received,
+      from,
+      state: 'waiting',
+      receipt: '',
+      attempt: received.attempts,
+      isLost: false,
+    }
+    queue.depth.onDelivered(received.envelope.at)
+    this.#options.addInFlight(1)
+    this.#unfinishedCount += 1
+    this.#deliveries.add(delivery)
+    // A copy stores the attempt that crashed. Without it, a poison message would never reach `attemptsMax`.
+    const needsCopy = isUncountedRedelivery(raw) && queue.existing?.retries !== 'hold'
+    if (needsCopy) this.#handBack(delivery, 'replacing')
+    else if (this.#isStopping) this.#handBack(delivery, 'settling')
+    else if (this.#nextToDeliver() === delivery) this.#deliver(delivery)
+    if (this.#prefetch < inFlightMax) this.#topUp()
   }
+
+  /** The server has requeued all unacknowledged messages of this channel. */
+  #onChannelClosed(closed: Subscription): void {
+    const deliveries = this.#deliveries
+    deliveries.endReplacements()
+    for (const delivery of deliveries.waiting.filter(({ from }) => from === closed))
+      this.#finish(delivery)
+    for (const [receipt, delivery] of deliveries.handling) {
+      if (delivery.from !== closed || delivery.isLost) continue
+      delivery.isLost = true
+      this.#options.receiver.lost(receipt)
+    }
+  }
+
+  #nextToDeliver(): PendingDelivery | undefined {
+    const isFull = this.#deliveries.handling.size >= this.#options.inFlightMax
+    return isFull ? undefined : this.#deliveries.nextReady()
+  }
+
+  #deliver(delivery: PendingDelivery): void {
+    const { runtime, receiver } = this.#options
+    const { message, envelope } = delivery.received
+    const receipt = runtime.random.id('receipt')
+    delivery.receipt = receipt
+    this.#deliveries.setState(delivery, 'handling')
+    receiver.delivered({ message, receipt, attempt: delivery.attempt, publishedAtMs: envelope.at })
+  }
+
+  /** Returns a message to the queue without calling the receiver. */
+  #handBack(delivery: PendingDelivery, state: 'replacing' | 'settling'): void {
+    this.#deliveries.setState(delivery, state)
+    void this.#settle(delivery, uncountedRetry)
+  }
+
+  #hold(delivery: PendingDelivery): void {
+    this.#held.add(delivery)
+    if (isBeingReplaced(delivery)) this.#deliveries.setState(delivery, 'settling')
+    this.#topUp()
+  }
+
+  #redeliver(delivery: PendingDelivery): void {
+    this.#deliveries.setState(delivery, 'waiting')
+    this.#topUp()
+  }
+
+  #finish(delivery: PendingDelivery): void {
+    const wasHeld = this.#held.delete(delivery)
+    if (wasHeld || isBeingReplaced(delivery)) this.#topUp()
+    this.#deliveries.setState(delivery, 'finished')
+    this.#unfinishedCount -= 1
+    this.#options.addInFlight(-1)
+    this.#finished.notify()
+  }
+
+  /** Fills the receiver's free capacity, once for all changes of this tick. */
+  #topUp(): void {
+    if (this.#isTopUpScheduled) return
+    this.#isTopUpScheduled = true
+    this.#options.runtime.timers.defer(() => {
+      this.#isTopUpScheduled = false
+      while (!this.#isStopping) {
+        const next = this.#nextToDeliver()
+        if (next === undefined) return this.#updatePrefetch()
+        this.#deliver(next)
+      }
+    })
+  }
+
+  #updatePrefetch(): void {
+    const current = this.#subscription
+    if (current === undefined) return
+    // Deliveries of a lost channel use capacity until they are settled.
+    let lostCount = 0
+    for (const { from } of this.#deliveries.handling.values()) if (from !== current) lostCount += 1
+    this.#growPrefetch()
+    current.raisePrefetch(this.#prefetch - lostCount)
+    current.setExtraPrefetch(Math.min(this.#held.size, heldMax))
+  }
+
+  /** The prefetch count cannot be lowered, and each increase costs a further consumer, so it at least doubles. */
+  #growPrefetch(): void {
+    const { takeLimit, inFlightMax } = this.#options
+    if (takeLimit === undefined || this.#prefetch === inFlightMax) return
+    const inFlight = Math.min(this.#deliveries.handling.size, inFlightMax)
+    const allowed = inFlight + takeLimit.reserve({ free: inFlightMax - inFlight, inFlight })
+    takeLimit.release()
+    if (allowed >= Math.min(2 * this.#prefetch, inFlightMax)) this.#prefetch = allowed
+  }
+}
+
+function stateDuring(settlement: Settlement): DeliveryState {
+  if (settlement.outcome !== 'retry') return 'settling'
+  if (settlement.delayMs > 0) return 'retrying'
+  // An immediate retry that counts is redelivered from memory, without a copy.
+  return settlement.counts === false ? 'replacing' : 'settling'
 }
 
 function toConsumerError(error: unknown, { existing }: OpenedQueue): unknown {

@@ -3,38 +3,31 @@
  * crash between the two duplicates, and never drops. Requeueing is the last resort, because it counts against a delivery
  * limit. While a copy cannot be stored, the consumer holds the original, and retries it from memory when it is due.
  */
+
 import { isHoldfastError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { Settlement } from '../../../core/ports/queue-store.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import type { ReceivedMessage } from '../wire/message.ts'
-import type { AckKind, Subscription } from '../wire/subscription.ts'
+import type { AckKind } from '../wire/subscription.ts'
+import type { PendingDelivery } from './deliveries.ts'
 import type { Move, OpenedQueue } from './opened-queue.ts'
 import type { StoredMessage } from './publish-to-route.ts'
-
-export interface PendingDelivery {
-  readonly received: ReceivedMessage
-  readonly from: Subscription
-  /** Grows with each retry from memory. */
-  attempt: number
-  isLost: boolean
-}
 
 export interface SettlementOptions {
   readonly runtime: Runtime
   readonly queue: OpenedQueue
   readonly outage: Outage
   /** The consumer stops, or the store was closed. */
-  readonly over: AbortSignal
+  readonly stopping: AbortSignal
   readonly stopped: Promise<undefined>
   readonly closed: AbortSignal
   /** It stays unacknowledged for a while, and should take no capacity. */
-  hold(entry: PendingDelivery): void
-  redeliver(entry: PendingDelivery): void
+  hold(delivery: PendingDelivery): void
+  redeliver(delivery: PendingDelivery): void
   /** The consumer has nothing more to do with it. */
-  finish(entry: PendingDelivery): void
+  finish(delivery: PendingDelivery): void
 }
 
 type Result = 'settled' | 'lost'
@@ -47,38 +40,43 @@ const refusedMs = 10_000
 /** @returns A function that settles a delivery and never rejects. */
 export function createSettler(
   options: SettlementOptions,
-): (entry: PendingDelivery, how: Settlement) => Promise<Result> {
-  const { runtime, queue, outage, over, closed } = options
+): (delivery: PendingDelivery, settlement: Settlement) => Promise<Result> {
+  const { runtime, queue, outage, stopping, closed } = options
   const { clock, timers, random } = runtime
   const { retries = 'copy', deadLetters = 'copy' } = queue.existing ?? {}
   const refusedUntilMs = { dead: 0, now: 0, later: 0 }
 
-  async function sendAck(entry: PendingDelivery, how: AckKind): Promise<Result> {
-    const isConfirmed = await entry.from.settle(entry.received.raw, how)
-    options.finish(entry)
+  async function sendAck(delivery: PendingDelivery, kind: AckKind): Promise<Result> {
+    const isConfirmed = await delivery.from.settle(delivery.received.raw, kind)
+    options.finish(delivery)
     return isConfirmed ? 'settled' : 'lost'
   }
 
-  function redeliver(entry: PendingDelivery, counts = true): Result {
-    if (counts) entry.attempt += 1
-    options.redeliver(entry)
+  function redeliver(delivery: PendingDelivery, counts = true): Result {
+    if (counts) delivery.attempt += 1
+    options.redeliver(delivery)
     return 'settled'
   }
 
   /** @returns `undefined` if the copy is not known to be stored. */
   async function copy(
-    entry: PendingDelivery,
-    how: RetryOrDead,
+    delivery: PendingDelivery,
+    settlement: RetryOrDead,
   ): Promise<StoredMessage | undefined> {
-    const kind = how.outcome === 'dead' ? 'dead' : how.delayMs === 0 ? 'now' : 'later'
+    const kind = copyKindOf(settlement)
     if (kind !== 'dead' && retries === 'hold') return undefined
     if (clock.monotonicMs() < refusedUntilMs[kind]) return undefined
     return new Promise((resolve) => {
       const blocked = (): void => {
-        options.hold(entry)
+        options.hold(delivery)
         void options.stopped.then(resolve)
       }
-      const move = { received: entry.received, attempts: entry.attempt, how, blocked }
+      const move = {
+        received: delivery.received,
+        attempts: delivery.attempt,
+        how: settlement,
+        blocked,
+      }
       outage.track(queue.move(move)).then(resolve, (error: unknown) => {
         // `track` has reported it.
         const isRefused = outcomeOf(error) === 'invalid' && !isMessageError(error)
@@ -88,59 +86,67 @@ export function createSettler(
     })
   }
 
-  async function move(entry: PendingDelivery, first: RetryOrDead): Promise<Result> {
+  async function move(delivery: PendingDelivery, first: RetryOrDead): Promise<Result> {
     const dueMs = clock.monotonicMs() + (first.outcome === 'retry' ? first.delayMs : 0)
     const leftMs = (): number => Math.max(0, Math.ceil(dueMs - clock.monotonicMs()))
-    let how = first
-    for (let failures = 1; !entry.from.isClosed() && !closed.aborted; failures++) {
-      if (failures > 1 && how.outcome === 'retry') {
-        if (leftMs() === 0 && !over.aborted) return redeliver(entry, how.counts)
-        how = { ...how, delayMs: leftMs() }
+    let settlement = first
+    for (let failures = 1; !delivery.from.isClosed() && !closed.aborted; failures++) {
+      if (failures > 1 && settlement.outcome === 'retry') {
+        if (leftMs() === 0 && !stopping.aborted) return redeliver(delivery, settlement.counts)
+        settlement = { ...settlement, delayMs: leftMs() }
       }
-      const stored = await copy(entry, how)
-      if (stored !== undefined) return acknowledge(entry, stored)
-      if (over.aborted) return settleAtShutdown(entry, how)
-      options.hold(entry)
+      const stored = await copy(delivery, settlement)
+      if (stored !== undefined) return acknowledge(delivery, stored)
+      if (stopping.aborted) return settleAtShutdown(delivery, settlement)
+      options.hold(delivery)
       const pauseMs = Math.min(
         leftMs() || backoff.capMs,
         backoffMs(backoff, random, 'move', failures),
       )
-      await sleep(timers, pauseMs, { signal: over }).catch(() => {}) // the consumer has stopped
+      await sleep(timers, pauseMs, { signal: stopping }).catch(() => {}) // the consumer has stopped
     }
-    options.finish(entry)
+    options.finish(delivery)
     return 'lost'
   }
 
   function acknowledge(
-    entry: PendingDelivery,
+    delivery: PendingDelivery,
     { lasting }: StoredMessage,
   ): Promise<Result> | Result {
-    if (lasting === undefined) return sendAck(entry, 'ack')
+    if (lasting === undefined) return sendAck(delivery, 'ack')
     void lasting.then(
-      () => sendAck(entry, 'ack'),
-      () => sendAck(entry, 'requeue'),
+      () => sendAck(delivery, 'ack'),
+      () => sendAck(delivery, 'requeue'),
     )
     return 'settled'
   }
 
   /** A copy without its delay still keeps the id and the attempts, and does not count as a delivery. */
-  async function settleAtShutdown(entry: PendingDelivery, how: RetryOrDead): Promise<Result> {
-    const isDelayed = how.outcome === 'retry' && how.delayMs > 0
-    const stored = isDelayed ? await copy(entry, { ...how, delayMs: 0 }) : undefined
-    if (stored !== undefined) return acknowledge(entry, stored)
-    const result = await sendAck(entry, 'requeue')
-    return how.outcome === 'dead' ? 'lost' : result
+  async function settleAtShutdown(
+    delivery: PendingDelivery,
+    settlement: RetryOrDead,
+  ): Promise<Result> {
+    const isDelayed = settlement.outcome === 'retry' && settlement.delayMs > 0
+    const stored = isDelayed ? await copy(delivery, { ...settlement, delayMs: 0 }) : undefined
+    if (stored !== undefined) return acknowledge(delivery, stored)
+    const result = await sendAck(delivery, 'requeue')
+    return settlement.outcome === 'dead' ? 'lost' : result
   }
 
-  return async (entry, how) => {
-    if (how.outcome === 'done') return sendAck(entry, 'ack')
-    if (how.outcome === 'dead')
-      return deadLetters === 'reject' ? sendAck(entry, 'reject') : move(entry, how)
-    const isImmediate = how.delayMs === 0 && how.counts !== false
-    return isImmediate && !over.aborted && !entry.from.isClosed()
-      ? redeliver(entry)
-      : move(entry, how)
+  return async (delivery, settlement) => {
+    if (settlement.outcome === 'done') return sendAck(delivery, 'ack')
+    if (settlement.outcome === 'dead')
+      return deadLetters === 'reject' ? sendAck(delivery, 'reject') : move(delivery, settlement)
+    const isImmediate = settlement.delayMs === 0 && settlement.counts !== false
+    const canRedeliver = !stopping.aborted && !delivery.from.isClosed()
+    return isImmediate && canRedeliver ? redeliver(delivery) : move(delivery, settlement)
   }
+}
+
+/** Each kind has its own route, which the server may refuse while it accepts the others. */
+function copyKindOf(settlement: RetryOrDead): 'dead' | 'now' | 'later' {
+  if (settlement.outcome === 'dead') return 'dead'
+  return settlement.delayMs === 0 ? 'now' : 'later'
 }
 
 const isMessageError = (error: unknown): boolean =>
