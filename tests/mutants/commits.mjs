@@ -13,8 +13,8 @@ export const commits = [
     'decision-saved-after-commit',
     'commit',
     'coordinator/phases/coordinate.ts',
-    'if (\n      verdict !== undefined &&\n      ownership.outcome === undefined &&\n      !(await ownership.resolve(',
-    'if (verdict) await runSecondPhase(round, participants, verdict.status)\nif (verdict && ownership.outcome === undefined && !(await ownership.resolve(',
+    'const { won } = await ownership.resolve(',
+    'await runSecondPhase(round, participants, proposed.status)\nconst { won } = await ownership.resolve(',
     'participants commit before the decision is stored',
   ),
   mutant(

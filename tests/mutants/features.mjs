@@ -9,7 +9,7 @@ const composed = 'src/features/messaging/composed'
 
 /** Both lines: the second, without the first, would go round for ever. */
 const storesIntent = `await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)
-      if (next.kind === 'run' && ownership.requests.length > 0) continue\n`
+    if (next.kind === 'run' && ownership.requests.length > 0) return 'continue'\n`
 
 export const features = [
   mutant(
@@ -184,8 +184,8 @@ export const features = [
     'saga-told-begun-early',
     'saga',
     `${saga}/engine.ts`,
-    'return runner.open(kind, id, stateOf, 0, isAwaited)\n',
-    `runner.open(kind, id, stateOf, 0, isAwaited).catch(() => {})
+    'return this.runner.open<SagaState | null, SagaEnd>(kind, id, stateOf, 0, isAwaited)\n',
+    `this.runner.open(kind, id, stateOf, 0, isAwaited).catch(() => {})
         return Promise.resolve({ status: 'created' })\n`,
     'a saga is told to have begun while its record is being stored',
   ),
@@ -209,14 +209,14 @@ export const features = [
     'saga-pivot-overtakes-cancel',
     'saga',
     `${saga}/executor.ts`,
-    "if (next.kind === 'run' && ownership.requests.length > 0) continue\n",
+    "if (next.kind === 'run' && ownership.requests.length > 0) return 'continue'\n",
     '\n',
     'a cancellation that came before the pivot is held to be too late',
   ),
   mutant(
     'saga-resumes-without-doubt',
     'saga',
-    `${saga}/transitions.ts`,
+    `${saga}/progress/interruptions.ts`,
     "status: 'waiting', doubt: true,",
     "status: 'waiting', doubt: false,",
     'after a crash the step that ran is taken for one that never ran',
@@ -256,7 +256,7 @@ export const features = [
   mutant(
     'saga-refusal-clears-pivot',
     'saga',
-    `${saga}/transitions.ts`,
+    `${saga}/progress/results.ts`,
     '?.doubt && !isFinal',
     '?.doubt && isFinal',
     'a refusal of the pivot rolls back, although an earlier attempt has shipped',

@@ -36,8 +36,8 @@ import {
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { Topic } from '../../messaging/topic/topic.ts'
-import { claimName } from '../coordinator/transaction-name.ts'
 import { publishOpenTransactions } from '../find-transactions/progress.ts'
+import { claimName } from '../host/node-part.ts'
 import { requireName, runOptionNames } from '../steps/transaction-options.ts'
 import { trackBacklog } from './backlog.ts'
 import {

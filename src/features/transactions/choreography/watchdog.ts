@@ -9,9 +9,9 @@ import type { Listable } from '../../../core/primitives/decision/status-index/fo
 import type { Decision, Ownership } from '../../../core/primitives/decision/types.ts'
 import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
 import type { Deadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
-import { stepErrorFields } from '../saga/state.ts'
+import { isDiscarded, parkedSince, type TransactionListing } from '../host/listing.ts'
 import { attemptStep, discardResult } from '../saga/step-attempt.ts'
-import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
+import { stepErrorFields } from '../steps/step-record.ts'
 import type { BehindMs } from './backlog.ts'
 
 export const choreographyPrefix: string = 'choreography/'

@@ -4,7 +4,7 @@
  */
 import type { CommitPlan } from './protocol.ts'
 import { callMsDefault, type PlanStep } from './round.ts'
-import { type BranchState, type CommitState, isDeclared } from './state.ts'
+import { type BranchState, type CommitState, isDeclared, isLocal } from './state.ts'
 
 /** @returns a plan that can only finish the transaction, or `undefined` if it cannot be adopted. */
 export function adoptedPlan(
@@ -16,7 +16,9 @@ export function adoptedPlan(
   const related = atomic.filter((plan) => plan.name === name)
   const donor = related[0] ?? atomic[0]
   const adopt = donor?.protocol.adopt
-  if (!donor || !adopt || way === 'TCC' || xid === undefined || format > 2) return undefined
+  if (!donor || !adopt) return undefined
+  const mayHoldLocks = way !== 'TCC' && xid !== undefined
+  if (!mayHoldLocks || format > 2) return undefined
   const { inputValues } = donor
   const { input: _, ...options } = donor.options
   const known = related.flatMap(({ steps }) => steps)
@@ -59,7 +61,7 @@ const hashTarget = ({ remote, name }: PlanStep, gid: string): string | undefined
 
 /** Records where this process runs the local steps, so that a successor cannot roll them back in other databases. */
 export function recordDatabaseIds(protocol: CommitPlan['protocol'], steps: BranchState[]): void {
-  const local = steps.filter((step) => isDeclared(step) && step.address === undefined)
+  const local = steps.filter(isLocal)
   const ids = protocol.databaseIds?.()
   if (ids !== undefined) for (const [at, step] of local.entries()) step.databaseId = ids[at]
 }

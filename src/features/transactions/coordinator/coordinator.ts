@@ -1,37 +1,34 @@
 /**
- * The transaction coordinator of a node. It runs TCC, two-phase and three-phase commits on the decision runner, which finds
- * due transactions and gives each one owner.
+ * The transaction coordinator of a node: the host of TCC, two-phase and three-phase commits. It decides which stored
+ * transactions this process can finish, and with which plan. `phases/coordinate.ts` runs them.
  */
 
-import { ClosedError, KeyReusedError } from '../../../core/errors/errors.ts'
+import {
+  CapabilityMissingError,
+  InvalidArgumentError,
+  KeyReusedError,
+  outcomeOf,
+} from '../../../core/errors/errors.ts'
 import { childSpanOptions } from '../../../core/observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import {
-  type CompletionWaiters,
-  completionWaiters,
-} from '../../../core/primitives/decision/completion-waiters.ts'
-import type {
-  DecisionKind,
-  DecisionRunner,
-} from '../../../core/primitives/decision/decision-runner.ts'
-import type { Decisions } from '../../../core/primitives/decision/types.ts'
-import { createDeadline } from '../../../core/runtime/lifecycle/deadlines.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
+import { requireDueTimes } from '../../../core/primitives/decision/decision-runner.ts'
+import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
 import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { isSameEmbedded } from '../../../core/values/json/embedded.ts'
+import { publishOpenTransactions } from '../find-transactions/progress.ts'
+import { type TransactionFamily, TransactionHost, ttlMsDefault } from '../host/host.ts'
+import { discardedError, isDiscarded } from '../host/listing.ts'
+import { createHostPart, type HostPart } from '../host/node-part.ts'
+import { parkedRetryMsDefault, runLater } from '../host/parking.ts'
+import { indexTags, keepIndexed } from '../host/tag-index.ts'
 import { checkInput, type InputCheck } from '../steps/checked-input.ts'
-import { discardedError, isDiscarded } from '../steps/listing.ts'
 import { randomGid } from '../steps/step-ids.ts'
-import { indexTags, keepIndexed } from '../steps/tag-index.ts'
 import { adoptedPlan, withTargetHashes } from './adoption.ts'
-import { blockOnChangedDefinition, coordinate } from './phases/coordinate.ts'
+import { blockOnChangedDefinition, coordinate, isRefusedByAll } from './phases/coordinate.ts'
 import { newXid } from './phases/decide.ts'
-import {
-  type CommitPlan,
-  type OrphanedBranch,
-  type RecoveryHost,
-  ttlMsDefault,
-} from './protocol.ts'
+import type { CommitPlan, OrphanedBranch, RecoveryHost } from './protocol.ts'
 import { Round } from './round.ts'
 import {
   type CommitDecision,
@@ -41,7 +38,6 @@ import {
   commitPrefix,
   hasEnded,
   isDeclared,
-  type StoredCommit,
   withRegistrations,
 } from './state.ts'
 import { initialBranches } from './step-branches.ts'
@@ -49,95 +45,79 @@ import { initialBranches } from './step-branches.ts'
 /** The maximum length of each list in the snapshot. */
 const shownMax = 50
 
-/** As it is stored: each waiter decodes its own copy of the results. */
-export interface SettledCommit {
+export interface DecidedCommit {
   readonly state: CommitState | null
-  readonly outcome: CommitDecision | undefined
+  readonly outcome: CommitDecision
 }
 
-const ifSettled = ({ state, outcome }: SettledCommit): SettledCommit | undefined =>
-  outcome && hasEnded(state) ? { state, outcome } : undefined
+const commits: TransactionFamily<CommitState, CommitDecision, DecidedCommit> = {
+  prefix: commitPrefix,
+  section: 'commits',
+  endOf: ({ state, outcome }) => (outcome && hasEnded(state) ? { state, outcome } : undefined),
+  decisionOf: ({ state, outcome, requests }) =>
+    outcome && { state: state && withRegistrations(state, requests), outcome },
+  reportUnclaimable: (observer, definition, waiting) =>
+    observer.event('transactionUnclaimable', { definition, waiting }),
+}
 
-const ifDecided = ({
-  state,
-  outcome,
-  requests,
-}: StoredCommit | Round['ownership']): SettledCommit | undefined =>
-  outcome && { state: state && withRegistrations(state, requests), outcome }
+export function coordinatorOf(node: HoldfastNode): HostPart<CommitPlan, Coordinator> {
+  return node.part('coordinator', 'commits', {}, () => {
+    const shared = decisionRunnerOf(node)
+    return createHostPart(node, 'the coordinator', async () => {
+      const records = await node.port('records')
+      requireDurableLog(records)
+      return new Coordinator(node, await shared.runner(), records, commits)
+    })
+  })
+}
 
-export class Coordinator {
-  readonly waiters: CompletionWaiters<SettledCommit>
-  readonly decisionWaiters: CompletionWaiters<SettledCommit>
-  readonly #node: HoldfastNode
-  readonly #lateWork = new Set<Promise<void>>()
-  readonly #runner: DecisionRunner
-  readonly #log: Decisions
-  /** By name, the highest version first. */
-  readonly #plans = new Map<string, readonly CommitPlan[]>()
+export class Coordinator extends TransactionHost<
+  CommitPlan,
+  CommitState,
+  CommitDecision,
+  DecidedCommit
+> {
   readonly #rounds = new Set<Round>()
+  /** Work that has outlasted its round. */
+  readonly #lateWork = new Set<Promise<void>>()
   readonly #orphans = new Map<CommitPlan, readonly OrphanedBranch[]>()
   /** The keys of transactions of unknown definitions that have a branch prepared in a database of this process. */
   readonly #reachable = new Set<string>()
   /** The keys of transactions for which this process has found that it lacks a database or service. */
   readonly #blocked = new Set<string>()
-  readonly #removeSnapshot: () => void
-  #unclaimable: Record<string, number> = {}
-
-  constructor(node: HoldfastNode, runner: DecisionRunner, log: Decisions) {
-    this.#node = node
-    this.#runner = runner
-    this.#log = log
-    this.waiters = completionWaiters({
-      onPolling: runner.seekAwaited,
-      runtime: node.runtime,
-      isLocal: (key) => runner.owned(key) !== undefined,
-      async read(key) {
-        const decision = await log.find<CommitState | null, CommitDecision>(key)
-        return decision && ifSettled({ state: decision.state, outcome: decision.outcome })
-      },
-    })
-    this.decisionWaiters = completionWaiters({
-      onPolling: runner.seekAwaited,
-      runtime: node.runtime,
-      isLocal: (key) => runner.owned(key) !== undefined && !runner.owned(key)?.outcome,
-      async read(key) {
-        const decision = runner.owned(key) ?? (await log.find(key))
-        return decision && ifDecided(decision as StoredCommit)
-      },
-    })
-    runner.hearOfForeign(commitPrefix, (due) =>
-      this.#reportUnclaimable(due.map(({ state }) => state as CommitState)),
-    )
-    this.#removeSnapshot = node.observer.snapshot('commits', () => this.#snapshot())
-  }
 
   register(plan: CommitPlan): void {
-    const { name } = plan
-    if (!this.#runner.isDraining) this.#runner.start()
+    const { name, protocolName } = plan
+    publishOpenTransactions(this.node)
+    if (plan.steps.length === 0)
+      throw new InvalidArgumentError(
+        `${protocolName} "${name}" has no steps; expected at least one`,
+      )
+    if (!this.runner.isDraining) this.runner.start()
+    // The new plan may have what they lack.
     this.#blocked.clear()
-    const isOther = ({ options }: CommitPlan): boolean => options.version !== plan.options.version
-    const versions = [...(this.#plans.get(name) ?? []).filter(isOther), plan]
-    this.#plans.set(
-      name,
-      versions.sort((a, b) => b.options.version - a.options.version),
-    )
-    this.#runner.add(this.#decisionKind(this.newest(name)))
+    this.plans.set(plan)
+    this.#claimTransactionsOf(name, this.plans.newest(name))
     if (plan.protocol.recover === undefined) return
-    const task = `recovery of ${plan.protocolName} "${name}"`
-    const outage = trackOutage(this.#node, {
-      task,
+    const outage = trackOutage(this.node, {
+      task: `recovery of ${protocolName} "${name}"`,
       fields: { name },
       failedEvent: 'branchRecoveryFailed',
     })
     this.#scheduleRecovery(plan, outage, 0)
   }
 
-  detachSecondPhases(name: string): void {
-    this.#runner.detachFollowUps(commitKey(name, ''))
-  }
-
-  newest(name: string): CommitPlan {
-    return this.#plans.get(name)?.[0] as CommitPlan
+  async start({ name, protocol, options }: CommitPlan): Promise<void> {
+    this.resumeParkedOnce(name, options.parkedRetryMs ?? parkedRetryMsDefault, (state) => {
+      if (state.parked === undefined || state.parked.needsOperator || isRefusedByAll(state))
+        return false
+      return (state.retryAtMs ?? 0) < this.node.runtime.clock.wallMs()
+    })
+    await protocol.check?.().catch((error: unknown) => {
+      // A database that is down must not keep this process from freeing the locks in the others. The recovery
+      // scan reports it.
+      if (outcomeOf(error) === 'invalid') throw error
+    })
   }
 
   /** A repeat joins its transaction even if a rule of the schema, such as "in the future", no longer holds. */
@@ -152,7 +132,7 @@ export class Coordinator {
       const subject = `input of ${protocolName} "${name}"`
       return (await checkInput(options.input, inputValues.decode(input), subject)).checked
     } catch (error) {
-      const decision = await this.#log.find<CommitState | null, CommitDecision>(commitKey(name, id))
+      const decision = await this.log.find<CommitState | null, CommitDecision>(commitKey(name, id))
       if (decision?.state && isSameEmbedded(decision.state.input, input)) return undefined
       throw error
     }
@@ -168,200 +148,151 @@ export class Coordinator {
     { input, checked, tags }: Pick<CommitState, 'input' | 'checked' | 'tags'>,
     isAwaited: boolean,
   ): Promise<void> {
-    const { runtime, observer } = this.#node
-    const {
-      protocolName,
-      name,
-      options: { version },
-    } = plan
+    const { runtime, observer } = this.node
+    const { protocolName, name, version } = plan
     const steps = await initialBranches(plan, { input, checked })
-    if (tags) await indexTags(await this.#indexContext(), commitKey(name, id), tags)
+    if (tags) await indexTags(this.context, commitKey(name, id), tags)
     const span = { kind: 'producer', attributes: { name, id, version } } as const
-    const opened = await observer.span(`begin ${name}`, span, ({ traceparent, tracestate }) =>
-      this.#runner.open(
-        this.#decisionKind(plan),
-        id,
-        (isOwned) =>
-          withTargetHashes(plan, {
-            format: 2,
-            secret: plan.joins && runtime.random.id('commit-secret'),
-            gid: randomGid(runtime),
-            way: protocolName,
-            name,
-            version,
-            tags,
-            input,
-            checked,
-            traceparent,
-            tracestate,
-            startedAtMs: runtime.clock.wallMs(),
-            steps,
-            xid: isOwned ? newXid(runtime, 1) : undefined,
-          }),
-        0,
-        isAwaited,
-      ),
-    )
+    const opened = await observer.span(`begin ${name}`, span, ({ traceparent, tracestate }) => {
+      const stateOf = (isOwned: boolean): CommitState =>
+        withTargetHashes(plan, {
+          format: 2,
+          secret: plan.joins && runtime.random.id('commit-secret'),
+          gid: randomGid(runtime),
+          way: protocolName,
+          name,
+          version,
+          tags,
+          input,
+          checked,
+          traceparent,
+          tracestate,
+          startedAtMs: runtime.clock.wallMs(),
+          steps,
+          // If this process owns it from the start, the id of the vote goes into the same write.
+          xid: isOwned ? newXid(runtime, 1) : undefined,
+        })
+      const kind = { prefix: this.prefixOf(name) }
+      return this.runner.open<CommitState | null, CommitDecision>(kind, id, stateOf, 0, isAwaited)
+    })
     if (opened.status !== 'found') return
     if (isDiscarded(opened.decision)) throw discardedError(`${protocolName} "${name}"`, id)
     const before = opened.decision.state
     if (before === null || isSameEmbedded(before.input, input)) return
     throw new KeyReusedError(
       `${protocolName} "${name}" with id "${id}" was already started with different input`,
-      {
-        details: { name, id },
-      },
+      { details: { name, id } },
     )
   }
 
-  async close(drainMs: number): Promise<void> {
-    const drained = this.#runner.drain().then(() => Promise.all(this.#lateWork))
-    await settledWithin(this.#node.runtime.timers, drainMs, drained)
-    this.waiters.close()
-    this.decisionWaiters.close()
-    this.#removeSnapshot()
-    await this.#runner.close(new ClosedError('the node was stopped'))
+  protected drain(drainMs: number): Promise<void> {
+    const drained = this.runner.drain().then(() => Promise.all(this.#lateWork))
+    return settledWithin(this.node.runtime.timers, drainMs, drained)
   }
 
-  #decisionKind({
-    name,
-    options,
-    protocol,
-    protocolName,
-    steps,
-  }: CommitPlan): DecisionKind<CommitState, CommitDecision> {
-    return {
-      prefix: commitKey(name, ''),
-      concurrency: options.concurrency ?? 16,
-      ttlMs: options.ttlMs ?? ttlMsDefault,
+  protected snapshot(unclaimable: Readonly<Record<string, number>>): object {
+    const running = [...this.#rounds].slice(0, shownMax).map(({ id, state }) => ({
+      name: state.name,
+      id,
+      version: state.version,
+      steps: state.steps.filter(isDeclared).map(({ name, status }) => ({ name, status })),
+    }))
+    return { running, unclaimable, orphans: [...this.#orphans.values()].flat().slice(0, shownMax) }
+  }
+
+  /** @param plan gives the options. It has another name if this process only adopts transactions of this one. */
+  #claimTransactionsOf(name: string, { options, protocol, protocolName, steps }: CommitPlan): void {
+    this.addKind(name, {
+      concurrency: options.concurrency,
+      ttlMs: options.ttlMs,
       retainMs: protocol.retainMs,
       groupsCommits: protocolName === 'TCC' && steps.some(({ remote }) => remote),
-      opensWhileDraining: true,
-      waiters: [this.waiters, this.decisionWaiters],
       listingOf: commitListing,
       isRecovery: ({ xid }) => xid !== undefined,
       accepts: (state, { epoch, requests }, key) => {
         const plan = this.#findPlan(state)
         if (plan !== undefined && matchesPlan(plan, state)) return true
-        const isUntried = this.#plans.has(name) && !this.#blocked.has(key)
-        if ((isUntried || this.#reachable.has(key)) && this.#adoptedPlan(state)) return true
-        if (!plan && !this.#adoptedPlan(state)) return false
+        const isDefined = this.plans.has(name)
+        const isAdoptable = this.#adoptedPlan(state) !== undefined
+        const isUntried = isDefined && !this.#blocked.has(key)
+        if (isAdoptable && (isUntried || this.#reachable.has(key))) return true
+        if (plan === undefined && !isAdoptable) return false
         // One that this process cannot finish is taken once to record that, and again to end it by force.
-        return (this.#plans.has(name) && state.blocked?.epoch !== epoch) || isForced(requests)
+        const isRecorded = state.blocked?.epoch === epoch
+        return (isDefined && !isRecorded) || isForced(requests)
       },
       work: (ownership, isNew) => this.#work(ownership, isNew),
-      left: (ownership) => this.#onFinished(ownership),
-    }
+    })
   }
 
   #findPlan(state: CommitState | null): CommitPlan | undefined {
     if (state?.format !== 1 && state?.format !== 2) return undefined
-    return this.#plans.get(state.name)?.find(({ options }) => options.version === state.version)
+    return this.plans.get(state.name, state.version)
   }
 
   #adoptedPlan(state: CommitState | null): CommitPlan | undefined {
-    return state ? adoptedPlan(state, [...this.#plans.values()].flat()) : undefined
+    return state ? adoptedPlan(state, this.plans.all()) : undefined
   }
 
   async #work(ownership: Round['ownership'], isNew: boolean): Promise<void> {
-    const { name, version } = ownership.state
-    const defined = this.#findPlan(ownership.state)
-    const matches = defined !== undefined && matchesPlan(defined, ownership.state)
-    const adopted = matches ? undefined : this.#adoptedPlan(ownership.state)
+    const { key, state } = ownership
+    const { name, version } = state
+    const defined = this.#findPlan(state)
+    const matches = defined !== undefined && matchesPlan(defined, state)
+    const adopted = matches ? undefined : this.#adoptedPlan(state)
+    // `accepts` has made sure that there is one of them.
     const plan = (adopted ?? defined) as CommitPlan
-    this.#reachable.delete(ownership.key)
-    if (!isNew && matches) requireReadableValues(plan, ownership.state)
-    const round = new Round(this.#node, plan, ownership, this.#runner)
-    const span = childSpanOptions(ownership.state, 'consumer', { name, id: round.id, version })
+    this.#reachable.delete(key)
+    if (!isNew && matches) requireReadableValues(plan, state)
+    const round = new Round(this.node, plan, ownership, this.runner)
+    const span = childSpanOptions(state, 'consumer', { name, id: round.id, version })
     round.onLateWork = (work) => {
       this.#lateWork.add(work)
       void work.finally(() => this.#lateWork.delete(work))
     }
     round.onDecided = () => {
-      this.decisionWaiters.onFinished(ownership.key, ifDecided(ownership))
-      return this.#runner.beginFollowUp(ownership.key) ? 'continue' : 'no-slot'
+      this.announceDecision(ownership)
+      return this.runner.beginFollowUp(key) ? 'continue' : 'no-slot'
     }
+    const canRun = matches || (adopted !== undefined && !isForced(ownership.requests))
     this.#rounds.add(round)
     try {
-      await this.#node.observer.span(`run ${name}`, span, () =>
-        matches || (adopted && !isForced(ownership.requests))
+      await this.node.observer.span(`run ${name}`, span, () =>
+        canRun
           ? coordinate(round, plan.protocol, isNew)
           : blockOnChangedDefinition(round, plan.protocol),
       )
     } finally {
       this.#rounds.delete(round)
-      if (adopted && round.state.blocked) this.#blocked.add(ownership.key)
-      else this.#blocked.delete(ownership.key)
+      if (adopted && round.state.blocked) this.#blocked.add(key)
+      else this.#blocked.delete(key)
     }
-    if (round.state.tags) await keepIndexed(await this.#indexContext(), ownership.key, round.state)
-  }
-
-  async #indexContext() {
-    const { runtime, observer } = this.#node
-    return { runtime, observer, records: await this.#node.port('records') }
-  }
-
-  #onFinished(ownership: Round['ownership']): void {
-    this.waiters.onFinished(ownership.key, ifSettled(ownership))
-    this.decisionWaiters.onFinished(ownership.key, ifDecided(ownership))
-  }
-
-  #snapshot(): object {
-    return {
-      running: [...this.#rounds]
-        .slice(0, shownMax)
-        .map(({ id, state: { name, version, steps } }) => ({
-          name,
-          id,
-          version,
-          steps: steps.filter(isDeclared).map(({ name, status }) => ({ name, status })),
-        })),
-      unclaimable: this.#unclaimable,
-      orphans: [...this.#orphans.values()].flat().slice(0, shownMax),
-    }
-  }
-
-  #reportUnclaimable(states: readonly CommitState[]): void {
-    const counts: Record<string, number> = {}
-    for (const { name, version } of states) {
-      const definition = `${name}@${version}`
-      counts[definition] = (counts[definition] ?? 0) + 1
-    }
-    for (const [definition, waiting] of Object.entries(counts)) {
-      if (definition in this.#unclaimable) continue
-      this.#node.observer.event('transactionUnclaimable', { definition, waiting })
-    }
-    this.#unclaimable = counts
+    if (round.state.tags) await keepIndexed(this.context, key, round.state)
   }
 
   #recoveryHost(plan: CommitPlan): RecoveryHost {
     return {
-      log: this.#log,
+      log: this.log,
       report: (orphans) => void this.#orphans.set(plan, orphans),
       adopt: (key, { name, blocked }) => {
-        const isDefined = this.#plans.has(name)
+        const isDefined = this.plans.has(name)
         if (blocked || !isDefined) this.#reachable.add(key)
-        if (!isDefined) this.#runner.add(this.#decisionKind({ ...plan, name }))
+        if (!isDefined) this.#claimTransactionsOf(name, plan)
       },
     }
   }
 
   /** On the runner's timer, and not as a due record: a three-phase commit must end while the log is unreachable. */
   #scheduleRecovery(plan: CommitPlan, outage: Outage, delayMs: number): void {
-    const { runtime } = this.#node
-    const { deadlines, isDraining } = this.#runner
-    const due = createDeadline(runtime.clock.monotonicMs() + delayMs, () => {
-      deadlines.remove(due)
-      if (!this.#plans.get(plan.name)?.includes(plan)) return
-      runtime.tasks.spawn('commit-recovery', async () => {
-        const scan = plan.protocol.recover?.(this.#recoveryHost(plan)) ?? Promise.resolve()
-        await outage.watch(scan).then(outage.recovered, (error: unknown) => {
-          if (!this.#runner.isDraining) outage.failed(error)
-        })
-        this.#scheduleRecovery(plan, outage, plan.options.ttlMs ?? ttlMsDefault)
+    runLater(this.node.runtime, this.runner, 'commit-recovery', delayMs, async () => {
+      const isReplaced = this.plans.get(plan.name, plan.version) !== plan
+      if (isReplaced) return
+      const scan = plan.protocol.recover?.(this.#recoveryHost(plan)) ?? Promise.resolve()
+      await outage.watch(scan).then(outage.recovered, (error: unknown) => {
+        if (!this.runner.isDraining) outage.failed(error)
       })
+      this.#scheduleRecovery(plan, outage, plan.options.ttlMs ?? ttlMsDefault)
     })
-    if (!isDraining) deadlines.add(due)
   }
 }
 
@@ -384,4 +315,16 @@ function matchesPlan(plan: CommitPlan, state: CommitState): boolean {
     .filter(isDeclared)
     .map(({ name, isList, address }) => [name, !isList, address === undefined])
   return plan.protocolName === state.way && defined.join() === stored.join()
+}
+
+/** If the log lost a commit decision, recovery would presume an abort although some participants have committed. */
+function requireDurableLog(records: RecordStore): void {
+  const feature = 'TCC, two-phase and three-phase commit'
+  requireDueTimes(records, feature)
+  const { forgets } = records.capabilities
+  if (forgets === 'never') return
+  throw new CapabilityMissingError(
+    `${feature} need records that are never forgotten, and this engine forgets ${forgets}; name another one: holdfast({ records: … })`,
+    { details: { port: 'records', property: 'forgets' } },
+  )
 }

@@ -9,54 +9,33 @@ import {
   requireInteger,
   requireNode,
   requireObject,
-  requireOneOf,
-  requireOptions,
-  requireText,
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, type OptionNames } from '../../../core/options/option-names.ts'
-import { checkCallOptions } from '../../../core/options/signal-option.ts'
-import type {
-  BeginOptions,
-  Durable,
-  End,
-  TagOptions,
-  UntilOptions,
-} from '../../../core/ports/durable.ts'
+import type { Durable, End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
 import { requireRemote } from '../../../core/primitives/remote-branch/require-remote.ts'
-import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { requireCodec } from '../../../core/values/codec.ts'
 import { embedText, sortedText } from '../../../core/values/json/embedded.ts'
 import { requireJsonForOthers } from '../../../core/values/json/encode.ts'
 import { createSerializer } from '../../../core/values/serializer.ts'
+import { claimName } from '../host/node-part.ts'
+import { type BeginRequest, createRunMethods } from '../host/run-methods.ts'
 import { type JoinOptions, parseJoins } from '../joins/join-options.ts'
 import { registrationEndpoint } from '../joins/registration.ts'
 import type { HttpEndpoint } from '../remote/endpoint.ts'
-import type { ResultReader } from '../saga/state.ts'
-import { runTransaction } from '../steps/run-transaction.ts'
-import { requireIndependent } from '../steps/step-context.ts'
+import type { ResultReader } from '../steps/step-record.ts'
 import {
-  parseTags,
   type RetainedOptions,
   requireName,
   requireTransaction,
-  taggedRunOptionNames,
 } from '../steps/transaction-options.ts'
-import { getCoordinator } from './node-coordinator.ts'
+import { coordinatorOf } from './coordinator.ts'
 import { commitOperator, type OperatorActions } from './operator.ts'
 import type { CommitPlan, CommitProtocol } from './protocol.ts'
 import { wireNamesOf } from './remote-calls.ts'
 import type { PlanStep } from './round.ts'
-import {
-  type CommitDecision,
-  type CommitState,
-  commitKey,
-  type ProtocolName,
-  toDecidedEnd,
-  toEnd,
-} from './state.ts'
-import { claimName } from './transaction-name.ts'
+import { type CommitState, type ProtocolName, pendingBranches, toEnd } from './state.ts'
 
 /** With results of 16_384 characters each, a transaction still fits its record. */
 const stepsMax = 12
@@ -91,13 +70,13 @@ export function defineCoordinated<Step extends object>(
   requireNode(node)
   requireTransaction(protocolName, name, options)
   const label = `${protocolName} "${name}"`
-  const callSubject = `a call of ${label}`
   checkOptionNames(node, label, options, names.options)
   const codec = names.options.known.has('codec') ? options.codec : undefined
   requireCodec(`codec of the ${label}`, codec)
   const plan: CommitPlan = {
     protocolName,
     name,
+    version: options.version,
     options: { ...options, codec } as RetainedOptions<unknown>,
     inputValues: createSerializer(`input of ${label}`, codec),
     steps: [],
@@ -106,33 +85,22 @@ export function defineCoordinated<Step extends object>(
     isComplete: false,
   }
   claimName(node, name, 'coordinator')
-  const part = getCoordinator(node)
+  const part = coordinatorOf(node)
   part.define(plan)
-  const { runtime } = node
   const { admit, inOrder } = decisionRunnerOf(node)
-  const newId = (): string => runtime.random.id('commit-id')
-  const target = { runtime, name, label, stopping: part.stopping, newId }
+  const newId = (): string => node.runtime.random.id('commit-id')
+  const planOf = (version: number | undefined): CommitPlan =>
+    part.definitions.get(name, version) ?? plan
   const readerOf = (state: CommitState | null): ResultReader => {
-    const { inputValues } = part.planOf(name, state?.version) ?? plan
+    const { inputValues } = planOf(state?.version)
     return (stored) => inputValues.decode(inputValues.requireReadable(stored)) // results have the codec of the input
   }
-  function requireCallOptions(callOptions: (BeginOptions & UntilOptions) | undefined): void {
-    requireOptions('options', callOptions)
-    checkCallOptions(node, callSubject, callOptions, taggedRunOptionNames)
-    requireOneOf('until', callOptions?.until ?? 'ended', ['decided', 'ended'])
-  }
-  async function begin(
+  function begin(
     input: unknown,
-    callOptions: (BeginOptions & TagOptions) | undefined,
-    isAwaited: boolean,
+    { id = newId(), tags, isAwaited }: BeginRequest,
   ): Promise<{ readonly id: string }> {
-    requireIndependent(label, callOptions)
-    requireCallOptions(callOptions)
-    const { id = newId() } = callOptions ?? {}
-    requireText('id', id, 200)
-    const tags = parseTags(label, callOptions)
     // Copy the input now, because the caller may change it while this call waits.
-    const newest = part.newest(name)
+    const newest = part.definitions.newest(name)
     const isSentOn = newest.steps.some((step) => step.remote && !step.input && !step.items)
     if (isSentOn && !newest.options.input) requireJsonForOthers(`input of ${label}`, input)
     const stored = embedText(
@@ -150,10 +118,18 @@ export function defineCoordinated<Step extends object>(
   const transaction: CoordinatedTransaction<Step> = {
     ...commitOperator(node, name, {
       readerOf,
-      showsCommit: (state) =>
-        (part.planOf(name, state.version) ?? plan).protocol.showsCommit?.(state),
+      showsCommit: (state) => planOf(state.version).protocol.showsCommit?.(state),
     }),
-    ...registrationEndpoint(node, name, (version) => part.planOf(name, version) ?? plan),
+    ...registrationEndpoint(node, name, planOf),
+    ...createRunMethods(node, {
+      name,
+      label,
+      part,
+      newId,
+      begin,
+      toEnd: ({ state, outcome }) => toEnd(state, outcome, readerOf(state)),
+      pendingOf: ({ state }) => pendingBranches(state),
+    }),
     step(stepName, step) {
       addStep(node, plan, names, { name: stepName, step, isList: false })
       return transaction
@@ -161,27 +137,6 @@ export function defineCoordinated<Step extends object>(
     each(stepName, step) {
       addStep(node, plan, names, { name: stepName, step, isList: true })
       return transaction
-    },
-    begin: (input, callOptions) => begin(input, callOptions, false),
-    async run(input, callOptions) {
-      requireOptions('options', callOptions)
-      return runTransaction(target, { begin, wait: transaction.wait }, input, callOptions)
-    },
-    async wait(id, waitOptions?: UntilOptions) {
-      requireText('id', id, 200)
-      requireCallOptions(waitOptions)
-      const limit = {
-        subject: callSubject,
-        signal: waitOptions?.signal,
-        outcome: 'not-applied',
-      } as const
-      const coordinator = await limitCall(runtime, limit, part.open)
-      const isEarly = waitOptions?.until === 'decided'
-      if (isEarly) coordinator.detachSecondPhases(name)
-      const waiters = isEarly ? coordinator.decisionWaiters : coordinator.waiters
-      const { state, outcome } = await waiters.wait(commitKey(name, id), waitOptions?.signal)
-      const convert = isEarly ? toDecidedEnd : toEnd
-      return convert(state, outcome as CommitDecision, readerOf(state)) as End<unknown>
     },
   }
   return transaction

@@ -10,8 +10,8 @@ import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { decisions } from '../../../core/primitives/decision/decision.ts'
 import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
 import type { Decisions } from '../../../core/primitives/decision/types.ts'
-import type { ResultReader } from '../saga/state.ts'
-import { betweenAttempts, retryAllParked } from '../steps/parking.ts'
+import { betweenAttempts, retryAllParked, storeRequest } from '../host/parking.ts'
+import type { ResultReader } from '../steps/step-record.ts'
 import {
   type CommitRequest,
   type CommitState,
@@ -68,6 +68,7 @@ export function commitOperator(
     const decision = await read(id)
     if (decision !== undefined && !isUndecided(decision)) return false
     if (isBlocked(decision)) return false
+    // A decision for an id that has not begun prevents it from starting.
     const ifAbsent = { when: (existing: unknown) => existing === undefined }
     const early = await (await openLog()).decide(
       commitKey(name, id),
@@ -77,7 +78,8 @@ export function commitOperator(
     if (early !== undefined) return early.won
     if (!(await sendRequest(id, { kind: 'cancel', reason }))) return false
     // A record that was restored from a backup can lack its decision, and recovery then follows the databases.
-    return !(decision?.state && (await showsCommit?.(decision.state)))
+    const hasCommitted = decision?.state && (await showsCommit?.(decision.state))
+    return !hasCommitted
   }
 
   async function sendRequest(id: string, body: CommitRequest, epoch?: number): Promise<boolean> {
@@ -85,12 +87,10 @@ export function commitOperator(
     const requestId = body.kind === 'cancel' ? 'cancel' : node.runtime.random.id('commit-request')
     const when = body.kind === 'cancel' ? isUndecided : undefined
     const runner = await decisionRunnerOf(node).runner()
-    const result = await (await openLog()).request(key, { id: requestId, body }, epoch, when)
+    const request = { id: requestId, body }
+    const result = await storeRequest(await openLog(), runner, key, request, epoch, when)
     if (result === 'full')
       throw new LimitExceededError(`too many operator requests are pending for "${key}"`)
-    // The owner sees the request at its next write. If the owner is this process, trigger one now.
-    const ownership = runner.owned(key)
-    await ownership?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage
     return result === 'stored'
   }
 
@@ -105,8 +105,11 @@ export function commitOperator(
         return false
       const body = requestFor(decision)
       if (body === undefined) return false
-      if (decision.owner !== undefined && decision.state?.isDeferred) return undefined
-      return (await sendRequest(id, body, decision.epoch)) || undefined
+      const isAttempting = decision.owner !== undefined && decision.state?.isDeferred
+      if (isAttempting) return undefined
+      const isStored = await sendRequest(id, body, decision.epoch)
+      // If not, an attempt has begun meanwhile.
+      return isStored ? true : undefined
     }
     return betweenAttempts(node.runtime, await openLog(), commitKey(name, id), act)
   }
@@ -133,7 +136,8 @@ export function commitOperator(
       const meant = step ?? (await read(id))?.state?.parked?.step
       return requestBetweenAttempts(id, (decision) => {
         // A step can be skipped only after the commit decision has been made.
-        const parked = isBlocked(decision) ? undefined : decision.outcome && decision.state?.parked
+        if (isBlocked(decision) || decision.outcome === undefined) return undefined
+        const parked = decision.state?.parked
         return parked && parked.step === meant ? { kind: 'skip', step: meant } : undefined
       })
     },

@@ -9,6 +9,7 @@ import type {
   LastResource,
 } from '../../../core/ports/database-store.ts'
 import type { Decisions } from '../../../core/primitives/decision/types.ts'
+import type { HostedDefinition } from '../host/node-part.ts'
 import type { StepContext } from '../steps/step.ts'
 import type { Round, RoundPlan } from './round.ts'
 import type { CommitState } from './state.ts'
@@ -82,10 +83,6 @@ export interface Arbiter {
   propose(outcome: BranchOutcome): Promise<BranchOutcome>
 }
 
-export interface CommitPlan extends RoundPlan {
+export interface CommitPlan extends RoundPlan, Omit<HostedDefinition, 'protocolName'> {
   readonly protocol: CommitProtocol<never>
-  /** The plan is registered with the coordinator, so no more steps can be added. */
-  isComplete: boolean
 }
-
-export const ttlMsDefault = 10_000

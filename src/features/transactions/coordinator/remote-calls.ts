@@ -43,13 +43,20 @@ function remoteOf(round: Round, index: number): RemoteBranch {
   const { joined, address } = round.step(index)
   const { joins } = round.plan
   if (joined === undefined) return round.definitionOf(index)?.remote as RemoteBranch
-  const isAllowed = (url: string | undefined) => url === undefined || joins?.allows(new URL(url))
-  if (joins && Object.values(joined.urls).every(isAllowed)) return joins.remoteOf(joined.urls)
+  const urls = Object.values(joined.urls).filter((url) => url !== undefined)
+  if (joins && urls.every((url) => joins.allows(new URL(url)))) return joins.remoteOf(joined.urls)
   throw new ConfigurationError(
     `joins.allow does not permit the registered branch at ${address}; add its URL, or force the transaction if this is a copy of another environment's records`,
   )
 }
 
+/** Where a callee can register further branches, if the transaction allows that. */
+function registrationUrlOf({ plan, state, id }: Round): string | undefined {
+  if (!plan.joins || !state.secret) return undefined
+  return toCoordinatorUrl(plan.joins, state.secret, id)
+}
+
+/** Sends one request. @param facts what a rollback tells or asks the callee. */
 export async function send(
   round: Round,
   index: number,
@@ -58,73 +65,114 @@ export async function send(
   timeoutMs: number,
   facts?: Pick<BranchRequest, 'isApplied' | 'databaseId' | 'asksState'>,
 ): Promise<BranchResponse> {
-  const names = wireNamesOf(round.state.way)
-  const { parent = index, item, joined, name } = round.step(index)
-  const { joins } = round.plan
-  const { secret } = round.state
-  const response = await remoteOf(round, index).send(round.node, {
+  const { node, plan, state } = round
+  const names = wireNamesOf(state.way)
+  const { parent = index, item, joined, name: step } = round.step(index)
+  const response = await remoteOf(round, index).send(node, {
     ...facts,
     protocol: names.protocol,
     operation: names[phase],
-    gid: round.state.gid as string,
-    branchId: joined ? name : toBranchId(parent, item),
+    gid: state.gid as string,
+    // The callee that registered a branch has chosen its id and its body.
+    branchId: joined ? step : toBranchId(parent, item),
     id,
     input: joined ? new JsonText(joined.data) : await round.inputOf(index),
-    coordinatorUrl:
-      phase === 'vote' && joins && secret ? toCoordinatorUrl(joins, secret, round.id) : undefined,
+    coordinatorUrl: phase === 'vote' ? registrationUrlOf(round) : undefined,
     timeoutMs,
     signal,
   })
-  if (response.status === 'ongoing' && response.state === undefined)
-    round.node.observer.event('transactionStepDeferred', {
-      name: round.plan.name,
-      id: round.id,
-      step: name,
-    })
+  // With a `state`, it is the response to `asksState`.
+  const isDeferred = response.status === 'ongoing' && response.state === undefined
+  if (isDeferred)
+    node.observer.event('transactionStepDeferred', { name: plan.name, id: round.id, step })
   return response
 }
 
 /** A branch that refuses still gets the decision: the callee forgets its refusal, so a duplicate request could succeed. */
 export function voteRemotely(round: Round, index: number): Promise<unknown> {
-  const { clock, random, timers } = round.node.runtime
-  const phase = round.state.way === 'TCC' ? 'try' : 'action'
-  // A repeated XA action would wait for its own locks.
-  let attemptsLeft = phase === 'try' ? tryAttemptsMax : 1
-  return round.vote(index, phase, async (context, deadlineMs) => {
+  const vote = new RemoteVote(round, index)
+  return round.vote(index, vote.phase, (context, deadlineMs) => vote.run(context, deadlineMs))
+}
+
+/** The first phase of a remote branch, which repeats its request until the callee has voted or the attempts are used up. */
+class RemoteVote {
+  readonly phase: 'try' | 'action'
+  readonly #round: Round
+  readonly #index: number
+  readonly #step: BranchState
+  #attemptsLeft: number
+  /** Once an attempt may have taken effect, later rejections prove nothing. */
+  #mayHaveApplied = false
+
+  constructor(round: Round, index: number) {
+    this.phase = wireNamesOf(round.state.way).vote
+    this.#round = round
+    this.#index = index
+    this.#step = round.step(index)
+    // A repeated XA action would wait for its own locks.
+    this.#attemptsLeft = this.phase === 'try' ? tryAttemptsMax : 1
+  }
+
+  /** @returns the result of the branch, or its refusal. */
+  async run(context: StepContext<unknown>, deadlineMs: number): Promise<unknown> {
+    const step = this.#step
+    const { clock, random, timers } = this.#round.node.runtime
     const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
-    const step = round.step(index)
-    let mayHaveApplied = false
     for (let attempt = 1; ; attempt += 1) {
-      let pauseMs = 0
-      const { rejectedWith } = step
+      // The vote can be cut short at any moment, and this attempt may then have taken effect.
+      const earlierRejection = step.rejectedWith
       step.rejectedWith = undefined
+      let retryAfterMs = 0
       try {
-        const response = await send(round, index, 'vote', context, remainingMs())
+        const response = await send(this.#round, this.#index, 'vote', context, remainingMs())
         if (response.status === 'refused') return refuse(response.reason, response.details)
         if (response.status === 'done') {
           step.databaseId = response.databaseId
           return response.result
         }
-        mayHaveApplied = true
+        // It is in progress at the callee. Asking again uses no attempt.
+        this.#mayHaveApplied = true
       } catch (error) {
         if (context.signal.aborted) throw error
-        const status = rejectionOf(error)
-        mayHaveApplied ||= !status && !isThrottled(error) && outcomeOf(error) === 'unknown'
-        if (!mayHaveApplied) step.rejectedWith = status ?? rejectedWith
-        const isInvalid = outcomeOf(error) === 'invalid'
-        if (isInvalid && attempt === 1) step.doubt = undefined // nothing was sent
-        // With `joins`, an attempt that reached the callee may have left a registered branch untried.
-        if (busyMsOf(error) === 0)
-          attemptsLeft = round.plan.joins && outcomeOf(error) === 'unknown' ? 0 : attemptsLeft - 1
-        pauseMs = retryAfterMsOf(error)
-        if (isInvalid || attemptsLeft === 0 || pauseMs >= remainingMs()) throw error
-        round.recordError(index, phase, error)
+        this.#recordPossibleEffect(error, attempt, earlierRejection)
+        this.#useAttempt(error)
+        retryAfterMs = retryAfterMsOf(error)
+        if (this.#attemptsLeft === 0 || retryAfterMs >= remainingMs()) throw error
+        this.#round.recordError(this.#index, this.phase, error)
       }
-      pauseMs = Math.max(pauseMs, backoffMs(backoff, random, 'commit-backoff', attempt))
+      const pauseMs = Math.max(retryAfterMs, backoffMs(backoff, random, 'commit-backoff', attempt))
       // The signal aborts before the decision, and when the ownership is lost.
       await sleep(timers, pauseMs, { signal: context.signal })
     }
-  })
+  }
+
+  /** Records what a failed attempt may have left at the callee, which decides what the rollback must achieve. */
+  #recordPossibleEffect(
+    error: unknown,
+    attempt: number,
+    earlierRejection: number | undefined,
+  ): void {
+    const outcome = outcomeOf(error)
+    const rejection = rejectionOf(error)
+    const wasTurnedAway = Boolean(rejection) || isThrottled(error)
+    if (outcome === 'unknown' && !wasTurnedAway) this.#mayHaveApplied = true
+    if (!this.#mayHaveApplied) this.#step.rejectedWith = rejection ?? earlierRejection
+    const wasNeverSent = outcome === 'invalid' && attempt === 1
+    if (wasNeverSent) this.#step.doubt = undefined
+  }
+
+  #useAttempt(error: unknown): void {
+    const outcome = outcomeOf(error)
+    if (outcome === 'invalid') {
+      this.#attemptsLeft = 0
+      return
+    }
+    // A wait that a busy callee has asked for is no failure.
+    if (busyMsOf(error) !== 0) return
+    // The callee may have registered a branch that it has not tried.
+    if (outcome === 'unknown' && this.#round.plan.joins) this.#attemptsLeft = 0
+    else this.#attemptsLeft -= 1
+  }
 }
 
 /** A registered branch is `prepared` from the start, so nothing is known of its first phase. */
@@ -132,6 +180,7 @@ function rollbackFacts({ status, joined, databaseId }: BranchState) {
   return status === 'prepared' && !joined ? { isApplied: true, databaseId } : undefined
 }
 
+/** The second phase of a remote branch: one request, which the next round repeats if it must. */
 export async function finishRemotely(
   round: Round,
   index: number,
@@ -145,7 +194,9 @@ export async function finishRemotely(
     response = await send(round, index, outcome, context, round.timeoutMsOf(index), facts)
   } catch (error) {
     const status = rejectionOf(error)
-    if (outcome === 'committed' || status === undefined || status !== step.rejectedWith) throw error
+    // A callee that rejects the rollback as it rejected every attempt of the first phase has nothing to undo.
+    const isRejectedAgain = status !== undefined && status === step.rejectedWith
+    if (outcome === 'committed' || !isRejectedAgain) throw error
     const { plan, id } = round
     round.node.observer.event('rollbackRejected', { name: plan.name, id, step: step.name, status })
     return outcome

@@ -14,7 +14,8 @@ const askMs = 5_000
 /** @returns a branch that has committed, or `unknown` if one that could tell does not respond. */
 export async function findCommittedBranch(round: Round): Promise<BranchState | 'none' | 'unknown'> {
   const candidates = round.state.steps.flatMap((step, index) => {
-    const remote = step.doubt && !step.joined ? round.definitionOf(index)?.remote : undefined
+    if (!step.doubt || step.joined) return []
+    const remote = round.definitionOf(index)?.remote
     if (remote?.reportsState === undefined) return []
     const understands = remote.reportsState() ?? round.step(step.parent ?? index).reportsState
     return understands === false ? [] : { step, index, remote, isKnown: understands === true }
@@ -32,7 +33,7 @@ export async function findCommittedBranch(round: Round): Promise<BranchState | '
     if (answer === 'not-applied') return 'none'
     if (answer === 'applied') continue
     silent.add(remote)
-    isUnknown ||= answer === 'failed' && isKnown
+    if (answer === 'failed' && isKnown) isUnknown = true
   }
   return isUnknown ? 'unknown' : 'none'
 }

@@ -13,12 +13,12 @@ import { recordBytes } from '../../../core/values/json/embedded.ts'
 import { parseWith } from '../../../core/values/schema.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
 import type { Joins } from '../joins/join-options.ts'
-import { type StepError, stepErrorFields, toStepError, withFailure } from '../saga/state.ts'
 import { type AttemptResult, attemptStep, resultLengthMax } from '../saga/step-attempt.ts'
 import { checkedOutput } from '../steps/checked-input.ts'
 import type { StepContext } from '../steps/step.ts'
 import { undecided } from '../steps/step-context.ts'
 import { toStepId } from '../steps/step-ids.ts'
+import { type StepError, stepErrorFields, toStepError, withFailure } from '../steps/step-record.ts'
 import type { RetainedOptions } from '../steps/transaction-options.ts'
 import {
   type BranchState,
@@ -255,22 +255,7 @@ export class Round {
         )
         span.set('ending', attempt.kind)
         step.endedAtMs = clock.wallMs()
-        // A vote is never repeated, so its failure counts even during a stop.
-        if (
-          attempt.kind === 'failed' &&
-          !isVote &&
-          this.#runner.interruptIfClosed(this.ownership.key, attempt.thrown)
-        )
-          return { kind: 'cut' }
-        if (attempt.kind === 'failed') this.#recordFailure(step, phase, attempt.error)
-        if (attempt.kind === 'failed' && !isVote)
-          this.retryAfterMs = Math.max(this.retryAfterMs, retryAfterMsOf(attempt.thrown))
-        if (attempt.kind !== 'refused') return attempt
-        const error = { ...toStepError(attempt.reason, 'not-applied'), code: 'refused' }
-        // A confirm or cancel that refuses has failed.
-        if (isVote) step.error = error
-        else this.#recordFailure(step, phase, error)
-        return attempt
+        return this.#recordAttempt(step, phase, attempt)
       },
     )
   }
@@ -292,6 +277,25 @@ export class Round {
   /** Returns a copy for a write, because the ownership keeps a reference to it. */
   copyState(): CommitState {
     return cloneState(this.state)
+  }
+
+  #recordAttempt(step: BranchState, phase: Phase, attempt: AttemptResult): AttemptResult {
+    const isVote = phase !== 'finish'
+    if (attempt.kind === 'refused') {
+      const error = { ...toStepError(attempt.reason, 'not-applied'), code: 'refused' }
+      // A confirm or cancel that refuses has failed.
+      if (isVote) step.error = error
+      else this.#recordFailure(step, phase, error)
+    }
+    if (attempt.kind !== 'failed') return attempt
+    // A vote is never repeated, so its failure counts even during a stop.
+    if (!isVote) {
+      const isStopping = this.#runner.interruptIfClosed(this.ownership.key, attempt.thrown)
+      if (isStopping) return { kind: 'cut' }
+      this.retryAfterMs = Math.max(this.retryAfterMs, retryAfterMsOf(attempt.thrown))
+    }
+    this.#recordFailure(step, phase, attempt.error)
+    return attempt
   }
 
   #keepResult(index: number, result: unknown): void {
@@ -354,6 +358,7 @@ export class Round {
     this.node.observer.event('transactionStepFailed', fields)
   }
 
+  /** Gives each of several concurrent calls a listener of its own. */
   #ownershipView(): Pick<Round['ownership'], 'heed' | 'stopped'> {
     const { ownership } = this
     const listeners = this.#listeners
@@ -379,7 +384,9 @@ function cloneState(state: CommitState): CommitState {
   const steps = state.steps.map((step) => {
     if (step.error === undefined || isDeclared(step)) return { ...step }
     const { error, ...rest } = step
-    return ++counts[step.doubt ? 'unfinished' : 'finished'] > errorsMax ? rest : { ...step }
+    const group = step.doubt ? 'unfinished' : 'finished'
+    counts[group] += 1
+    return counts[group] > errorsMax ? rest : { ...step }
   })
   return { ...state, steps }
 }

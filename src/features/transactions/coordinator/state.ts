@@ -4,14 +4,15 @@
 
 import { shorten } from '../../../core/errors/shorten.ts'
 import type { BranchOutcome } from '../../../core/ports/database-store.ts'
-import type { DecidedEnd, DurableView, End } from '../../../core/ports/durable.ts'
+import type { DurableView, End } from '../../../core/ports/durable.ts'
 import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../core/primitives/decision/types.ts'
 import { jsonOf, recordBytes } from '../../../core/values/json/embedded.ts'
-import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
+import { isDiscarded, parkedSince, type TransactionListing } from '../host/listing.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
-import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
+import type { FailedAttempt, ResultReader, StepError } from '../steps/step-record.ts'
+import { toStepView } from '../steps/step-record.ts'
 
 export type ProtocolName = 'TCC' | 'two-phase commit' | 'three-phase commit'
 
@@ -23,6 +24,7 @@ export interface CommitState {
   readonly gid?: string
   /** Authorizes the registration of branches. Present only with the option `joins`. */
   readonly secret?: string | undefined
+  /** The protocol. The names of fields are part of the stored format. */
   readonly way: ProtocolName
   readonly name: string
   readonly version: number
@@ -111,6 +113,14 @@ export interface BranchState {
 export const isDeclared = ({ parent, joined }: BranchState): boolean =>
   parent === undefined && joined === undefined
 
+/** A step of the definition that runs in this process. */
+export const isLocal = (step: BranchState): boolean =>
+  isDeclared(step) && step.address === undefined
+
+/** Whether a branch has yet to get the decision. */
+export const hasBranchInDoubt = ({ steps }: CommitState): boolean =>
+  steps.some(({ doubt }) => doubt)
+
 /** One request holds all registrations until the owner has moved them into the state, after the decision. */
 export const joinsRequestId: string = 'joins'
 
@@ -124,12 +134,14 @@ export function withRegistrations(
 ): CommitState {
   const registered = registrationsOf(requests)
   if (registered.length === 0) return state
+  // Only before its first attempt, because a branch that has had the decision is no longer in doubt.
   const existing = new Set(registered.filter(({ joined }) => !joined).map(({ name }) => name))
   const steps = state.steps.map((step) =>
     existing.has(step.name) && step.attempts === 0 ? { ...step, doubt: true } : step,
   )
-  if (!steps.some(({ joined }) => joined))
-    for (const branch of registered) if (branch.joined) steps.push({ ...branch })
+  const areInState = steps.some(({ joined }) => joined)
+  if (!areInState)
+    steps.push(...registered.filter(({ joined }) => joined).map((branch) => ({ ...branch })))
   return { ...state, steps }
 }
 
@@ -146,20 +158,6 @@ export function listBranches(steps: readonly BranchState[]): BranchState[] {
     const { address } = step
     return address === undefined ? items : items.map((item) => ({ ...item, address }))
   })
-}
-
-function toStepView(branch: BranchState): DurableView<unknown>['steps'][number] {
-  const { name, status, attempts, address, startedAtMs, endedAtMs, error } = branch
-  return {
-    name,
-    status,
-    attempts,
-    ...(address !== undefined && { address }),
-    ...(startedAtMs !== undefined && { startedAtMs }),
-    ...(endedAtMs !== undefined && { endedAtMs }),
-    ...(error && { error: error.message }),
-    ...(error?.stack && { errorStack: error.stack }),
-  }
 }
 
 export interface CommitDecision {
@@ -217,26 +215,15 @@ export function collectResults(
 export const hasEnded = (state: CommitState | null): boolean =>
   state === null || state.endedAtMs !== undefined
 
-/** `undefined` until every participant has the decision. */
+/** The branches that have yet to apply the decision. */
+export function pendingBranches(state: CommitState | null): string[] {
+  if (state === null || hasEnded(state)) return []
+  return listBranches(state.steps)
+    .filter(({ doubt }) => doubt)
+    .map(({ name }) => name)
+}
+
 export function toEnd(
-  state: CommitState | null,
-  decision: CommitDecision | undefined,
-  read: ResultReader = jsonOf,
-): End<unknown> | undefined {
-  return decision && hasEnded(state) ? toResult(state, decision, read) : undefined
-}
-
-export function toDecidedEnd(
-  state: CommitState | null,
-  decision: CommitDecision,
-  read: ResultReader,
-): DecidedEnd<End<unknown>> {
-  const open = state === null || hasEnded(state) ? [] : listBranches(state.steps)
-  const pending = open.filter(({ doubt }) => doubt).map(({ name }) => name)
-  return { ...toResult(state, decision, read), pending }
-}
-
-function toResult(
   state: CommitState | null,
   decision: CommitDecision,
   read: ResultReader,
@@ -254,10 +241,9 @@ export function toCommitView(
 ): DurableView<End<unknown>> {
   const { key, state, outcome } = stored
   const [, name = ''] = key.split('/')
-  const steps = listBranches(state ? withRegistrations(state, stored.requests).steps : []).map(
-    toStepView,
-  )
-  const end = toEnd(state, outcome, read)
+  const branches = state ? withRegistrations(state, stored.requests).steps : []
+  const steps = listBranches(branches).map(toStepView)
+  const end = outcome && hasEnded(state) ? toEnd(state, outcome, read) : undefined
   const decision = outcome && outcome.status !== end?.status && { decision: outcome.status }
   const common = {
     name,

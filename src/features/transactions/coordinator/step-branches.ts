@@ -64,8 +64,8 @@ export async function voteStep(
     (remote ? voteRemotely(round, at) : voteLocally(at)).catch((error) => round.fail(at, error))
   let indexes = [index]
   try {
-    if (items || (input && !('input' in round.step(index))))
-      indexes = await saveInputs(round, index)
+    const lacksInput = input !== undefined && !('input' in round.step(index))
+    if (items || lacksInput) indexes = await saveInputs(round, index)
   } catch (error) {
     return round.fail(index, error)
   }
@@ -103,7 +103,9 @@ async function saveInputs(round: Round, index: number): Promise<number[]> {
       }),
     )
     round.reserveBytes(branchBytes(branches))
-    indexes = branches.map((branch) => round.state.steps.push(branch) - 1)
+    const { steps } = round.state
+    indexes = branches.map((_, item) => steps.length + item)
+    for (const branch of branches) steps.push(branch)
     step.status = 'prepared'
   }
   if (indexes.length > 0) await round.save()
@@ -119,7 +121,9 @@ export async function forEachInDoubt(
   for (const [index, { doubt, parent, address }] of steps.entries()) {
     if (!doubt) continue
     const key = parent ?? address ?? index
-    if (!groups.get(key)?.push(index)) groups.set(key, [index])
+    const group = groups.get(key) ?? []
+    group.push(index)
+    groups.set(key, group)
   }
   const call = (index: number) => finish(steps[index] as BranchState, index)
   await Promise.all(

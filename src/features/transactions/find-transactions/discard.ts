@@ -11,10 +11,10 @@ import type { DecisionDocument } from '../../../core/primitives/decision/decisio
 import { updateDecision } from '../../../core/primitives/decision/update-decision.ts'
 import type { ChoreographyState } from '../choreography/watchdog.ts'
 import { type CommitDecision, type CommitState, commitPrefix } from '../coordinator/state.ts'
+import { isDiscarded } from '../host/listing.ts'
 import { inputSpace } from '../saga/inputs.ts'
 import type { SagaEnd, SagaState, StoredOutcome } from '../saga/state.ts'
 import { sagaPrefix } from '../saga/view.ts'
-import { isDiscarded } from '../steps/listing.ts'
 import { resultSpace } from '../tcc/try-results.ts'
 
 const reason = 'its reason was discarded'

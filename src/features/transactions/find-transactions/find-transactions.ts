@@ -4,10 +4,10 @@
 import { requireNode, requireText } from '../../../core/options/arguments.ts'
 import type { DurableView, End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { decisions } from '../../../core/primitives/decision/decision.ts'
 import type { Decision } from '../../../core/primitives/decision/types.ts'
 import { choreographyPrefix, toChoreographyView } from '../choreography/watchdog.ts'
 import { commitPrefix, toCommitView } from '../coordinator/state.ts'
-import { storedSagas } from '../saga/node-sagas.ts'
 import { sagaPrefix, toDurableView } from '../saga/view.ts'
 
 export type TransactionView = DurableView<End<unknown>>
@@ -33,7 +33,7 @@ export async function findTransactions(
 ): Promise<readonly DurableView<End<unknown>>[]> {
   requireNode(node)
   requireText('id', id, 200)
-  const stored = await storedSagas(node)
+  const stored = decisions(node.runtime, await node.port('records'))
   const views: DurableView<End<unknown>>[] = []
   for (const prefix of prefixes) {
     for (let after = prefix; ; ) {

@@ -74,7 +74,7 @@ export async function runBranches(
       }
       // The executor stores that it is parked, and announces it.
       if (state.parked === undefined) await ownership.save(state)
-      execution.saved(ownership)
+      execution.onSaved()
       for (const index of starting) call(index)
       if (ready.length === 0 || shouldYield()) tasks.wake()
       const finished = await tasks.next()

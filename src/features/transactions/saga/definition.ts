@@ -23,7 +23,7 @@ import { requireRetention } from '../../../core/primitives/decision/decision.ts'
 import { type Codec, requireCodec } from '../../../core/values/codec.ts'
 import type { Schema } from '../../../core/values/schema.ts'
 import { createSerializer, type Serializer } from '../../../core/values/serializer.ts'
-import { parkedRetryMsDefault } from '../steps/parking.ts'
+import { parkedRetryMsDefault } from '../host/parking.ts'
 import type { SagaStep, StepRetry } from '../steps/step.ts'
 import {
   type RetainedOptions,
@@ -143,6 +143,11 @@ export function defineSaga<Input = unknown>(
 export function shapeLetter({ kind, compensate }: PlannedStep): string {
   if (kind === 'compensatable') return compensate === undefined ? 'n' : 'c'
   return kind === 'pivot' ? 'p' : 'r'
+}
+
+export function kindOfLetter(letter: string | undefined): StepKind {
+  if (letter === 'p') return 'pivot'
+  return letter === 'r' ? 'retriable' : 'compensatable'
 }
 
 function withSteps<Input, Results>(

@@ -12,6 +12,7 @@ import { runBranches } from './branches.ts'
 import { withEarlyInput } from './calls/arguments.ts'
 import { performMove } from './calls/items.ts'
 import type { SagaPlan } from './definition.ts'
+import { resumeAfterTakeover } from './progress/interruptions.ts'
 import { applyRetry, applyRollBack, applySkip, parkedMove, unpark } from './progress/parking.ts'
 import type { ParkedInfo, SagaEnd, SagaOwnership, SagaRequest, SagaState } from './state.ts'
 import {
@@ -23,18 +24,7 @@ import {
   planRetry,
   waitForRetry,
 } from './step-call.ts'
-import {
-  applyCancel,
-  type Move,
-  nextMove,
-  recordIntent,
-  resumeAfterTakeover,
-} from './transitions.ts'
-
-/** Why the execution in this process stopped. The saga itself may continue. */
-export type ExecutionResult =
-  | { readonly kind: 'ended'; readonly end: SagaEnd }
-  | { readonly kind: 'later' | 'parked' | 'handed-over' }
+import { applyCancel, type Call, nextMove, recordIntent } from './transitions.ts'
 
 const noRequests: readonly string[] = []
 /** The time that an operator has to force a saga after it was released for that. */
@@ -51,9 +41,12 @@ export async function execute(
   execution: Execution,
   ownership: SagaOwnership,
   isNew: boolean,
-): Promise<ExecutionResult> {
+): Promise<void> {
   try {
-    return await runSteps(execution, ownership, isNew)
+    const { key, state, outcome } = ownership
+    if (outcome !== undefined) return await settle(execution, ownership, state, outcome.outcome)
+    const input = await execution.inputs.load(key, state, isNew)
+    await new Executor(execution, ownership, input).run(isNew)
   } catch (error) {
     const isRefused = isHoldfastError(error) && error.code === 'invalid-argument'
     if (!isRefused || ownership.outcome !== undefined) throw error
@@ -66,7 +59,7 @@ async function parkUnstorable(
   execution: Execution,
   ownership: SagaOwnership,
   error: unknown,
-): Promise<ExecutionResult> {
+): Promise<void> {
   const { requests } = ownership
   const cancel = requests.find(({ id }) => id === 'cancel')
   const state = cancel
@@ -89,92 +82,133 @@ async function parkUnstorable(
   }
   await ownership.giveUp({ state: { ...state, parked }, answered: requests.map(({ id }) => id) })
   reportParked(execution, parked)
-  return { kind: 'parked' }
 }
 
-async function runSteps(
-  execution: Execution,
-  ownership: SagaOwnership,
-  isNew: boolean,
-): Promise<ExecutionResult> {
-  const { runtime, plan } = execution
-  const { clock } = runtime
-  if (ownership.outcome !== undefined)
-    return settle(execution, ownership, ownership.state, ownership.outcome.outcome)
-  const input = await execution.inputs.load(ownership.key, ownership.state, isNew)
-  if (!isNew) requireReadableValues(plan, ownership.state, input)
-  let state = isNew ? ownership.state : resumeAfterTakeover(plan, ownership.state, clock.wallMs())
-  let move: Move & { index: number } = { kind: 'run', index: 0 }
-  let hasCalled = false
-  let retryAfterMs = 0
-  for (let isIntentStored = isNew; ; isIntentStored = false) {
-    if (!isIntentStored) {
-      const { requests } = ownership
-      const handledRequestIds = requests.length === 0 ? noRequests : requests.map(({ id }) => id)
-      for (const { body } of retriesLast(requests)) state = applyRequest(plan, state, body)
-      state = applyTimeout(execution, state)
-      const next = (hasCalled ? undefined : parkedMove(plan, state)) ?? nextMove(plan, state)
-      if (next.kind === 'end') {
-        const ended = await settle(execution, ownership, state, next.outcome).catch(ifLateRequest)
-        if (ended === undefined) continue
-        return ended
-      }
-      if (next.kind === 'park')
-        return park(execution, ownership, state, handledRequestIds, retryAfterMs)
-      const dueInMs = mustRelease(ownership) ? releaseMs : 0
-      if (dueInMs > 0 || execution.isDraining() || ownership.stopped || !execution.hasSlot(state)) {
-        await ownership.giveUp({ state, answered: handledRequestIds, dueInMs })
-        return { kind: 'handed-over' }
-      }
-      if (next.kind === 'run') state = withEarlyInput(execution, state, next.index, input)
-      const intent = recordIntent(state, next, clock.wallMs())
-      // A cancel that comes first keeps the intent out of the log, or a successor would take the pivot for begun.
-      const isOvertaken = () => next.kind === 'run' && ownership.requests.length > requests.length
-      await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)
-      if (next.kind === 'run' && ownership.requests.length > 0) continue
-      execution.saved(ownership)
-      state = intent
-      move = next
-    }
-    hasCalled = true
-    if (
-      move.kind === 'run' &&
-      !state.parked &&
-      plan.steps[move.index]?.parallelWith !== undefined
-    ) {
-      const branched = await runBranches(execution, ownership, { state, move, input })
-      state = branched.state
-      // Another branch may have parked the saga or turned it back, which does not wait.
-      const isRetried = state.parked === undefined && state.direction === 'forward'
-      if (isRetried && (await releaseFor(branched.leftMs, ownership, state)))
-        return { kind: 'later' }
-      continue
-    }
-    // The record stays parked during a periodic attempt. A failure exceeds the step's limit again.
-    state = unpark(state)
-    const returned = await performMove(execution, ownership, { state, move, input })
-    const stepResult = fitResult(state, move.index, returned)
-    if (isLost(ownership)) throw ownership.stopped
-    state = applyResult(execution, state, move, stepResult, clock.wallMs())
-    retryAfterMs = stepResult.kind === 'failed' ? retryAfterMsOf(stepResult.thrown) : 0
-    const pauseMs = planRetry(execution, state, move, stepResult)
-    if (pauseMs > execution.localWaitMaxMs && (await releaseFor(pauseMs, ownership, state)))
-      return { kind: 'later' }
-    if (pauseMs === 0 || mustRelease(ownership)) continue
-    const leftMs = await waitForRetry(execution, ownership, pauseMs)
-    if (await releaseFor(leftMs, ownership, state)) return { kind: 'later' }
+/** Whether this process goes on with the saga. If not, the saga has ended, or waits for its next owner. */
+type Next = 'continue' | 'left'
+
+class Executor {
+  readonly #execution: Execution
+  readonly #ownership: SagaOwnership
+  /** In its stored form. */
+  readonly #input: unknown
+  /** Ahead of the stored state by the result of the last call. */
+  #state: SagaState
+  /** A parked saga gets one attempt from each owner. */
+  #hasCalled = false
+  /** The delay that the last failure has asked for. */
+  #retryAfterMs = 0
+
+  constructor(execution: Execution, ownership: SagaOwnership, input: unknown) {
+    this.#execution = execution
+    this.#ownership = ownership
+    this.#input = input
+    this.#state = ownership.state
   }
-}
 
-/** Releases the saga until its backoff is over, unless a request waits. @returns whether it did. */
-async function releaseFor(
-  dueInMs: number,
-  ownership: SagaOwnership,
-  state: SagaState,
-): Promise<boolean> {
-  if (dueInMs === 0 || ownership.requests.length > 0) return false
-  await ownership.giveUp({ state, dueInMs })
-  return true
+  async run(isNew: boolean): Promise<void> {
+    const { plan, runtime } = this.#execution
+    let next: Call | Next = 'continue'
+    if (isNew) next = { kind: 'run', index: 0 }
+    else {
+      requireReadableValues(plan, this.#state, this.#input)
+      this.#state = resumeAfterTakeover(plan, this.#state, runtime.clock.wallMs())
+    }
+    while (next !== 'left')
+      next = await (next === 'continue' ? this.#storeNext() : this.#call(next))
+  }
+
+  /** Applies the pending requests, and stores what follows. @returns the call whose intent it has stored, if any. */
+  async #storeNext(): Promise<Call | Next> {
+    const execution = this.#execution
+    const ownership = this.#ownership
+    const { plan } = execution
+    const { requests } = ownership
+    const handledRequestIds = requests.length === 0 ? noRequests : requests.map(({ id }) => id)
+    let state = this.#state
+    for (const { body } of retriesLast(requests)) state = applyRequest(plan, state, body)
+    state = applyTimeout(execution, state)
+    this.#state = state
+
+    const periodicAttempt = this.#hasCalled ? undefined : parkedMove(plan, state)
+    const next = periodicAttempt ?? nextMove(plan, state)
+    if (next.kind === 'end') return this.#end(next.outcome)
+    if (next.kind === 'park') {
+      await park(execution, ownership, state, handledRequestIds, this.#retryAfterMs)
+      return 'left'
+    }
+    const dueInMs = mustRelease(ownership) ? releaseMs : 0
+    if (dueInMs > 0 || execution.isDraining() || ownership.stopped || !execution.hasSlot(state)) {
+      await ownership.giveUp({ state, answered: handledRequestIds, dueInMs })
+      return 'left'
+    }
+
+    if (next.kind === 'run') state = withEarlyInput(execution, state, next.index, this.#input)
+    this.#state = state
+    const intent = recordIntent(state, next, execution.runtime.clock.wallMs())
+    // A cancel that comes first keeps the intent out of the log, or a successor would take the pivot for begun.
+    const isOvertaken = () => next.kind === 'run' && ownership.requests.length > requests.length
+    await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)
+    if (next.kind === 'run' && ownership.requests.length > 0) return 'continue'
+    execution.onSaved()
+    this.#state = intent
+    return next
+  }
+
+  async #end(outcome: SagaEnd['outcome']): Promise<Next> {
+    try {
+      await settle(this.#execution, this.#ownership, this.#state, outcome)
+      return 'left'
+    } catch (error) {
+      if (error instanceof LateRequest) return 'continue'
+      throw error
+    }
+  }
+
+  /** Makes a call whose intent is stored, and waits for its backoff if it fails. */
+  #call(move: Call): Promise<Next> {
+    this.#hasCalled = true
+    const isParallel = this.#execution.plan.steps[move.index]?.parallelWith !== undefined
+    if (isParallel && move.kind === 'run' && !this.#state.parked) return this.#callBranches(move)
+    return this.#callStep(move)
+  }
+
+  async #callBranches(move: Call): Promise<Next> {
+    const first = { state: this.#state, move, input: this.#input }
+    const { state, leftMs } = await runBranches(this.#execution, this.#ownership, first)
+    this.#state = state
+    // Another branch may have parked the saga or turned it back, which does not wait.
+    const isRetried = state.parked === undefined && state.direction === 'forward'
+    return isRetried ? this.#releaseFor(leftMs) : 'continue'
+  }
+
+  async #callStep(move: Call): Promise<Next> {
+    const execution = this.#execution
+    const ownership = this.#ownership
+    // The record stays parked during a periodic attempt. A failure exceeds the step's limit again.
+    const state = unpark(this.#state)
+    const returned = await performMove(execution, ownership, { state, move, input: this.#input })
+    const result = fitResult(state, move.index, returned)
+    if (isLost(ownership)) throw ownership.stopped
+    this.#state = applyResult(execution, state, move, result, execution.runtime.clock.wallMs())
+    this.#retryAfterMs = result.kind === 'failed' ? retryAfterMsOf(result.thrown) : 0
+
+    const pauseMs = planRetry(execution, this.#state, move, result)
+    if (pauseMs === 0) return 'continue'
+    if (pauseMs > execution.localWaitMaxMs) {
+      const next = await this.#releaseFor(pauseMs)
+      if (next === 'left') return next
+    }
+    if (mustRelease(ownership)) return 'continue'
+    return this.#releaseFor(await waitForRetry(execution, ownership, pauseMs))
+  }
+
+  /** Releases the saga until its backoff is over, unless a request waits. */
+  async #releaseFor(dueInMs: number): Promise<Next> {
+    if (dueInMs === 0 || this.#ownership.requests.length > 0) return 'continue'
+    await this.#ownership.giveUp({ state: this.#state, dueInMs })
+    return 'left'
+  }
 }
 
 /** If this throws, no attempt is used: the lease expires, and a process with the codec takes over. */
@@ -191,7 +225,7 @@ async function park(
   state: SagaState,
   handledRequestIds: readonly string[],
   retryAfterMs: number,
-): Promise<ExecutionResult> {
+): Promise<void> {
   const { plan, runtime } = execution
   const before = ownership.state.parked
   const current = state.parked as ParkedInfo
@@ -207,8 +241,8 @@ async function park(
     answered: handledRequestIds,
     ...(dueInMs && { dueInMs }),
   })
-  if (!isSameStep || (before.isTransient && !parked.isTransient)) reportParked(execution, parked)
-  return { kind: 'parked' }
+  const isNews = !isSameStep || (before.isTransient && !parked.isTransient)
+  if (isNews) reportParked(execution, parked)
 }
 
 /** Records that its definition has changed, and leaves it due for a process that has the original one. */
@@ -216,28 +250,23 @@ export async function blockOnChangedDefinition(
   execution: Execution,
   ownership: SagaOwnership,
   change: Pick<ParkedInfo, 'step' | 'reason'>,
-): Promise<ExecutionResult> {
+): Promise<void> {
   const { state, epoch } = ownership
   const sinceMs = execution.runtime.clock.wallMs()
   const blocked = { ...change, direction: state.direction, sinceMs, epoch }
   await ownership.giveUp({ state: { ...state, blocked }, dueInMs: 0 })
   reportParked(execution, blocked)
-  return { kind: 'parked' }
 }
 
 /** A request, such as a cancel from another process, was stored before the end and must be applied first. */
 class LateRequest extends Error {}
-
-function ifLateRequest(error: unknown): undefined {
-  if (!(error instanceof LateRequest)) throw error
-}
 
 async function settle(
   { runtime, observer, plan, id, inputs }: Execution,
   ownership: SagaOwnership,
   state: SagaState,
   outcome: SagaEnd['outcome'],
-): Promise<ExecutionResult> {
+): Promise<void> {
   const applied = ownership.requests.length
   function proposed(): SagaEnd {
     if (!ownership.outcome && ownership.requests.length > applied) throw new LateRequest()
@@ -246,15 +275,13 @@ async function settle(
   // Expiring a large input is follow-up work, which another process resumes after a crash.
   if (state.inputLength !== undefined) {
     if (ownership.outcome === undefined) {
-      const { outcome: end, won } = await ownership.resolve(proposed, state)
-      if (!won) return { kind: 'ended', end }
+      const { won } = await ownership.resolve(proposed, state)
+      if (!won) return
     }
     await inputs.expire(ownership.key, plan.retainMs)
   }
   const { outcome: end, won } = await ownership.settle(proposed, state)
-  if (!won) return { kind: 'ended', end }
-  reportEnded(observer, plan.name, id, end)
-  return { kind: 'ended', end }
+  if (won) reportEnded(observer, plan.name, id, end)
 }
 
 export function reportEnded(
@@ -289,12 +316,9 @@ function applyRequest(plan: SagaPlan, state: SagaState, body: unknown): SagaStat
   }
 }
 
-function reportParked(
-  { observer, plan, id, parked: onParked }: Execution,
-  parked: ParkedInfo,
-): void {
+function reportParked({ observer, plan, id, onParked }: Execution, parked: ParkedInfo): void {
   const { step, reason: error, direction } = parked
   observer.event('sagaParked', { saga: plan.name, id, step, error, direction })
   observer.count('sagasParked', { saga: plan.name })
-  onParked(plan.name, id, step)
+  onParked(step)
 }

@@ -1,43 +1,21 @@
 /**
  * A saga is a long-running transaction of steps with compensations, which another process finishes after a crash. Others see
- * each step as soon as it is done. `SagaEngine` states the guarantees.
+ * each step as soon as it is done. `engine.ts` states the guarantees.
  *
  * After H. Garcia-Molina and K. Salem, *Sagas* (1987).
  */
 
-import {
-  InvalidArgumentError,
-  LimitExceededError,
-  type Refusal,
-} from '../../../core/errors/errors.ts'
-import {
-  requireNode,
-  requireObject,
-  requireOneOf,
-  requireOptions,
-  requireText,
-  shownValue,
-  toStoredReason,
-} from '../../../core/options/arguments.ts'
+import { InvalidArgumentError, type Refusal } from '../../../core/errors/errors.ts'
+import { requireNode, requireObject, shownValue } from '../../../core/options/arguments.ts'
 import { withDefault } from '../../../core/options/defaults.ts'
 import type { LastResort } from '../../../core/options/last-overload.ts'
-import { checkCallOptions } from '../../../core/options/signal-option.ts'
-import type {
-  BeginOptions,
-  Durable,
-  DurableTransaction,
-  End,
-  TagOptions,
-  UntilOptions,
-} from '../../../core/ports/durable.ts'
+import type { Durable, DurableTransaction, End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
 import type { RemoteBranch } from '../../../core/primitives/remote-branch/types.ts'
-import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import type { AsStored, Codec, IfConcrete } from '../../../core/values/codec.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../../core/values/schema.ts'
-import { runTransaction } from '../steps/run-transaction.ts'
+import { claimName } from '../host/node-part.ts'
 import type {
   RemoteSagaStep,
   SagaItemHandlers,
@@ -47,18 +25,10 @@ import type {
   With,
   Without,
 } from '../steps/step.ts'
-import { requireIndependent } from '../steps/step-context.ts'
-import {
-  parseTags,
-  type RetainedOptions,
-  taggedRunOptionNames,
-} from '../steps/transaction-options.ts'
+import type { RetainedOptions } from '../steps/transaction-options.ts'
 import { defineSaga, type NestedOptions } from './definition.ts'
-import { isCancellable, resultReader } from './definition-registry.ts'
-import { type DefinedSaga, type Definition, getNodeSagas, storedSagas } from './node-sagas.ts'
-import type { ResultReader, SagaEnd, SagaState } from './state.ts'
-import type { OperatorResult } from './types.ts'
-import { keyOf, toDurableView, toEnd } from './view.ts'
+import { type DefinedSaga, sagasOf } from './engine.ts'
+import { createSagaMethods } from './methods.ts'
 
 /** `Input` is what `run` takes, `Seen` is what the steps get, and `Chosen` is the type of the option `codec`. */
 export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
@@ -269,162 +239,49 @@ export function saga(
 ): unknown {
   const options = withDefault(given, 'version', 1)
   requireNode(node)
-  let current = defineSaga(name, options, node) as unknown as Definition
-  const defined = getNodeSagas(node).define(() => current)
+  const plan: Definition = defineSaga(name, options, node)
+  const { version } = plan
+  const defined: DefinedSaga = { protocolName: 'saga', name, version, plan, isComplete: false }
+  const part = sagasOf(node)
+  claimName(node, name, 'saga')
+  part.define(defined)
   let isNested = false
-  function extend(what: string, next: () => Definition): never {
-    if (defined.isComplete() || isNested) {
+  function extend(what: string, next: (plan: Definition) => Definition): object {
+    if (defined.isComplete || isNested) {
       const since = isNested ? 'another saga has nested it' : "the node's start or its first run"
       throw new InvalidArgumentError(
         `cannot add ${what} to saga "${name}" after ${since}; add all steps first`,
       )
     }
-    current = next()
-    return instance as never
+    defined.plan = next(defined.plan)
+    return instance
   }
-  const instance: Saga<unknown, None> = {
-    ...createMethods(node, defined, () => current),
+  const instance = {
+    ...createSagaMethods(node, defined),
     step: (stepName: string, step: object) =>
-      extend(`step "${stepName}"`, () => current.step(stepName, toStepOptions(step))),
+      extend(`step "${stepName}"`, (plan) => plan.step(stepName, toStepOptions(step))),
     each: (stepName: string, step: object) =>
-      extend(`step "${stepName}"`, () => current.each(stepName, step)),
-    parallel(branches) {
+      extend(`step "${stepName}"`, (plan) => plan.each(stepName, step)),
+    parallel(branches: Readonly<Record<string, object>>) {
       requireObject('branches', branches)
       const entries = Object.entries(branches).map(([branch, step]) => [
         branch,
         toStepOptions(step),
       ])
-      return extend('branches', () => current.parallel(Object.fromEntries(entries)))
+      return extend('branches', (plan) => plan.parallel(Object.fromEntries(entries)))
     },
   }
   freezers.set(instance, () => {
     isNested = true
-    return current
+    return defined.plan
   })
   return instance
 }
 
+type Definition = DefinedSaga['plan']
+
 /** Maps each saga to a function that freezes its steps and returns its definition, for nesting. */
 const freezers = processWide('saga.nestings', () => new WeakMap<object, () => Definition>())
-
-type SagaMethods = Omit<Saga<unknown, Record<never, never>>, 'step' | 'each' | 'parallel'>
-
-function createMethods(
-  node: HoldfastNode,
-  defined: DefinedSaga,
-  current: () => Definition,
-): SagaMethods {
-  const sagas = getNodeSagas(node)
-  const { name, version } = current()
-  const subject = `a call of saga "${name}"`
-  const readerOf = (state: SagaState | null): ResultReader =>
-    resultReader(sagas.definitionOf(name, state?.version ?? version) ?? current())
-  const { runtime } = node
-  const { admit, inOrder } = decisionRunnerOf(node)
-  const target = {
-    runtime,
-    name,
-    label: `saga "${name}"`,
-    stopping: sagas.stopping,
-    newId: sagas.newId,
-  }
-  async function begin(
-    input: unknown,
-    runOptions: (BeginOptions & TagOptions) | undefined,
-    isAwaited: boolean,
-  ): Promise<{ readonly id: string }> {
-    requireBeginOptions(runOptions)
-    requireIndependent(`saga "${name}"`, runOptions)
-    checkCallOptions(node, subject, runOptions, taggedRunOptionNames)
-    const id = runOptions?.id
-    const tags = parseTags(target.label, runOptions)
-    return admit(() => defined.begin(input, { id, tags, isAwaited }))
-  }
-  async function cancel(id: string, reason: string): Promise<boolean> {
-    const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
-      keyOf(name, id),
-    )
-    const state = decision?.status === 'open' ? decision.state : null
-    const applies = (at: SagaState) => isCancellable(sagas.definitionOf(name, at.version), at)
-    if (state && !applies(state)) return false
-    return isAccepted(name, id, await (await sagas.engine()).cancel(name, id, reason, applies))
-  }
-  const methods: SagaMethods = {
-    async run(input: unknown, runOptions?: BeginOptions & UntilOptions) {
-      requireBeginOptions(runOptions)
-      return runTransaction(target, { begin, wait: methods.wait }, input, runOptions) as never
-    },
-    begin: (input, runOptions) => begin(input, runOptions, false),
-    async wait(id: string, waitOptions?: UntilOptions) {
-      requireText('id', id, 200)
-      requireWaitOptions(waitOptions)
-      checkCallOptions(node, subject, waitOptions, taggedRunOptionNames)
-      const { signal, until } = waitOptions ?? {}
-      const engine = await limitCall(
-        runtime,
-        { subject, signal, outcome: 'not-applied' },
-        sagas.engine,
-      )
-      if (until !== 'decided') return toEnd(await engine.wait(name, id, signal, readerOf)) as never
-      const decided = await engine.waitForDecision(name, id, signal, readerOf)
-      return { ...toEnd(decided), pending: decided.pending } as never
-    },
-    async find(id) {
-      requireText('id', id, 200)
-      const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
-        keyOf(name, id),
-      )
-      return decision && toDurableView(decision, readerOf(decision.state))
-    },
-    async cancel(id, givenReason) {
-      requireText('id', id, 200)
-      const reason = toStoredReason(givenReason)
-      return inOrder(`${name}/${id}`, () => cancel(id, reason))
-    },
-    async retry(id) {
-      requireText('id', id, 200)
-      return isAccepted(name, id, await (await sagas.engine()).retry(name, id))
-    },
-    retryAll: async () => (await sagas.engine()).retryAll(name),
-    async skip(id, step) {
-      requireText('id', id, 200)
-      if (step !== undefined) requireText('step', step, 105)
-      return isAccepted(name, id, await (await sagas.engine()).skip(name, id, step))
-    },
-    async rollBack(id, givenReason) {
-      requireText('id', id, 200)
-      const reason = toStoredReason(givenReason)
-      return isAccepted(name, id, await (await sagas.engine()).rollBack(name, id, reason))
-    },
-    async force(id, givenReason) {
-      requireText('id', id, 200)
-      const reason = toStoredReason(givenReason)
-      return isAccepted(name, id, await (await sagas.engine()).force(name, id, reason))
-    },
-  }
-  return methods
-}
-
-/** @throws {LimitExceededError} */
-function isAccepted(name: string, id: string, result: OperatorResult): boolean {
-  if (result !== 'full') return result === 'asked' || result === 'done'
-  throw new LimitExceededError(
-    `too many operator requests are pending for saga "${name}" with id "${id}"`,
-  )
-}
-
-/** @throws {InvalidArgumentError} */
-function requireWaitOptions(options: UntilOptions | undefined): void {
-  requireOptions('options', options)
-  if (options?.until !== undefined) requireOneOf('until', options.until, ['decided', 'ended'])
-}
-
-/** @throws {InvalidArgumentError} */
-function requireBeginOptions(options: (BeginOptions & UntilOptions) | undefined): void {
-  requireWaitOptions(options)
-  const { id } = options ?? {}
-  if (id !== undefined) requireText('id', id, 200)
-}
 
 /** The definition validates ordinary steps. */
 function toStepOptions(step: object): SagaStep<unknown, unknown, unknown> | NestedOptions {

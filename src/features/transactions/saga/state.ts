@@ -3,11 +3,10 @@
  * as the saga's history, so each step keeps its times and its last error.
  */
 
-import { describeError, errorFields, errorMessage } from '../../../core/errors/describe-error.ts'
-import { shorten } from '../../../core/errors/shorten.ts'
 import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import type { Ownership } from '../../../core/primitives/decision/types.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
+import type { FailedAttempt, ResultReader, StepError } from '../steps/step-record.ts'
 
 export interface SagaState {
   /** 2 has a `gid`. */
@@ -85,16 +84,6 @@ export interface StepState {
   readonly failed?: readonly FailedAttempt[]
 }
 
-export interface FailedAttempt {
-  readonly attempt: number
-  readonly atMs: number
-  /** Set for a compensation, or for a phase of a commit. */
-  readonly phase?: string
-  /** A stack is left out if the next attempt has the same one. */
-  readonly error: StepError
-  readonly hasNextStack?: true
-}
-
 /** A `failed` step is not run again, and is compensated only if it has `doubt`. An operator has resolved a `skipped` one. */
 export type StepStatus =
   | 'waiting'
@@ -104,17 +93,6 @@ export type StepStatus =
   | 'undoing'
   | 'undone'
   | 'skipped'
-
-export interface StepError {
-  readonly code: string
-  readonly message: string
-  /** The outcome of the whole attempt. In records of 0.2 it is that of the call that threw. */
-  readonly outcome: 'not-applied' | 'unknown' | 'invalid'
-  /** The stack traces of the error and its causes. */
-  readonly stack?: string
-  /** The input could not be prepared, so the step was not called. In records of `node.saga()`, also set if the step declared that it had no effect. */
-  readonly isBeforeCall?: true
-}
 
 export type RollbackCause =
   | { readonly kind: 'refused'; readonly step: string; readonly reason: string }
@@ -150,7 +128,7 @@ export type StoredOutcome =
 
 export type SagaOwnership = Ownership<SagaState, SagaEnd>
 
-/** A request to the saga's owner. `transitions.ts` has the effect of each. */
+/** A request to the saga's owner. `applyRequest` in `executor.ts` has the effect of each. */
 export type SagaRequest =
   | { readonly kind: 'cancel'; readonly reason: string }
   | { readonly kind: 'roll-back'; readonly reason: string }
@@ -158,56 +136,6 @@ export type SagaRequest =
   /** Makes the owner release the saga briefly, so that `force` finds no attempt running. */
   | { readonly kind: 'release' }
   | { readonly kind: 'skip'; readonly step: string }
-
-const messageMax = 500
-const stackMax = 2_000
-
-/** Never throws. */
-export function toStepError(error: unknown, outcome: StepError['outcome']): StepError {
-  const { error: text, errorCode = 'error', errorStack } = errorFields(error)
-  const causesAt = describeError(error).cause === undefined ? -1 : text.indexOf('; caused by: ')
-  const message = errorMessage(error) + (causesAt === -1 ? '' : text.slice(causesAt))
-  return {
-    code: errorCode,
-    message: shorten(message, messageMax),
-    outcome,
-    ...(errorStack !== undefined && { stack: shorten(errorStack, stackMax) }),
-  }
-}
-
-const failedMax = 10
-/** The limit for all attempts of a step together, because the record is rewritten with every step. */
-const stacksLengthMax = 3 * stackMax
-
-/** Adds a failure to the history of a step, and drops the oldest attempts and stacks that exceed its limits. */
-export function withFailure(
-  before: readonly FailedAttempt[] | undefined = [],
-  last: FailedAttempt,
-): readonly FailedAttempt[] {
-  const all = [...before.slice(1 - failedMax), last]
-  let length = 0
-  let next: string | undefined
-  for (let index = all.length - 1; index >= 0; index -= 1) {
-    const failure = all[index] as FailedAttempt
-    if (failure.hasNextStack) continue
-    const { stack, ...error } = failure.error
-    if (stack !== undefined && stack === next)
-      all[index] = { ...failure, error, hasNextStack: true }
-    else length += stack?.length ?? 0
-    if (length > stacksLengthMax) all[index] = { ...failure, error }
-    next = stack
-  }
-  return all
-}
-
-/** The fields of an event about a failed step. */
-export function stepErrorFields({ message, code, stack }: StepError): Record<string, string> {
-  return {
-    error: message,
-    ...(code !== 'error' && { errorCode: code }),
-    ...(stack !== undefined && { errorStack: stack }),
-  }
-}
 
 /** Returns why the saga is parked or blocked, if it is. */
 export function parkedOf(state: SagaState | null, epoch: number): ParkedInfo | undefined {
@@ -224,9 +152,6 @@ export function withStep(
   if (step !== undefined) steps[index] = change(step)
   return { ...state, steps }
 }
-
-/** Gives a copy of a stored result. */
-export type ResultReader = (stored: unknown, step: string, index: number) => unknown
 
 const withResult: readonly StepStatus[] = ['done', 'undoing', 'undone', 'skipped']
 

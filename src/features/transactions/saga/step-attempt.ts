@@ -19,8 +19,9 @@ import type { Deadline, Deadlines } from '../../../core/runtime/lifecycle/deadli
 import { embed, recordBytes } from '../../../core/values/json/embedded.ts'
 import { type EncodedJson, encodedLength } from '../../../core/values/json/encode.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
-import { type SagaOwnership, type SagaState, toStepError } from './state.ts'
-import type { StepResult } from './transitions.ts'
+import { toStepError } from '../steps/step-record.ts'
+import type { StepResult } from './progress/results.ts'
+import type { SagaOwnership, SagaState } from './state.ts'
 
 export const resultLengthMax = 16_384
 /** Input and results together, in bytes of JSON. A record holds at least 1_000_000. */
@@ -87,7 +88,7 @@ export class AttemptLimit implements Deadline {
   before: Deadline | undefined = undefined
   after: Deadline | undefined = undefined
   atMs: number
-  abortReason: Error | undefined
+  abortReason: Error | undefined = undefined
   isInterrupted = false
   readonly #options: AttemptOptions
   #controller: AbortController | undefined
@@ -97,7 +98,6 @@ export class AttemptLimit implements Deadline {
   constructor(options: AttemptOptions) {
     this.#options = options
     this.atMs = options.clock.monotonicMs() + options.timeoutMs
-    this.abortReason = undefined
   }
 
   /** Created lazily. */

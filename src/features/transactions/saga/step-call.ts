@@ -14,18 +14,14 @@ import {
 import { backoffMs } from '../../../core/runtime/backoff.ts'
 import { createDeadline, type Deadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { type StepError, stepErrorFields, toStepError } from '../steps/step-record.ts'
 import type { ArgumentSource } from './calls/arguments.ts'
 import { type Attempt, invoke, type PartialResult, type StepCall } from './calls/invoke.ts'
 import type { SagaInputStore } from './inputs.ts'
+import { recordHandover, recordInterruption } from './progress/interruptions.ts'
 import { recordBatch, recordDerived, recordOngoing } from './progress/partial-results.ts'
-import {
-  type SagaOwnership,
-  type SagaRequest,
-  type SagaState,
-  type StepState,
-  stepErrorFields,
-  toStepError,
-} from './state.ts'
+import { recordRunResult, recordUndoResult, type StepResult } from './progress/results.ts'
+import type { SagaOwnership, SagaRequest, SagaState, StepState } from './state.ts'
 import {
   type AttemptResult,
   attemptStep,
@@ -33,17 +29,7 @@ import {
   stateBytes,
   stateBytesMax,
 } from './step-attempt.ts'
-import {
-  applyCancel,
-  type Move,
-  mustGoForward,
-  nextMove,
-  recordHandover,
-  recordInterruption,
-  recordRunResult,
-  recordUndoResult,
-  type StepResult,
-} from './transitions.ts'
+import { applyCancel, type Call, type Move, mustGoForward, nextMove } from './transitions.ts'
 
 export interface Execution extends ArgumentSource {
   readonly runtime: Runtime
@@ -61,9 +47,8 @@ export interface Execution extends ArgumentSource {
   /** Whether the saga may continue here from this state. Once it is decided, it may need another slot. */
   hasSlot(state: SagaState): boolean
   /** Called after progress has been stored. */
-  readonly saved: (ownership: SagaOwnership) => void
-  /** Called when the saga is parked. */
-  readonly parked: (saga: string, id: string, step: string) => void
+  onSaved(): void
+  onParked(step: string): void
 }
 
 /** What a call needs of the ownership. Each parallel branch has its own. */
@@ -130,22 +115,40 @@ export async function performStep(
   if (result === undefined) throw new Error('an observer did not run the work of its span')
   if (result.kind === 'failed' && execution.interruptIfClosed(result.thrown))
     return { kind: 'cut', isGraceful: true }
-  if (result.kind === 'failed' && step.remote !== undefined)
-    result = {
-      ...result,
-      rejectedWith: rejectionOf(result.thrown),
-      isThrottled: isThrottled(result.thrown),
-      busyMs: busyMsOf(result.thrown),
+  return refineResult(result, attempt)
+}
+
+/** Adds what the attempt has learned beyond the value that it returned or threw. */
+function refineResult(
+  result: AttemptResult,
+  { step, isCalled, isRefusalFinal, partial }: Attempt,
+): CallResult {
+  switch (result.kind) {
+    case 'cut':
+      return result
+    case 'done':
+      return partial ?? result
+    case 'refused': {
+      const refusal = isRefusalFinal ? { ...result, isFinal: true } : result
+      if (step.compensate !== 'remote' || !isCalled) return refusal
+      // A callee may forget its refusal, so that a duplicate of the request succeeds. The compensation prevents that.
+      return { ...refusal, isInDoubt: refusal.isInDoubt || !step.refusalIsFinal }
     }
-  if (result.kind === 'refused' && attempt.isRefusalFinal) result = { ...result, isFinal: true }
-  if (result.kind === 'failed' && !attempt.isCalled) {
-    return { ...result, error: { ...result.error, outcome: 'not-applied', isBeforeCall: true } }
+    case 'failed': {
+      const { thrown } = result
+      const error: StepError = isCalled
+        ? result.error
+        : { ...result.error, outcome: 'not-applied', isBeforeCall: true }
+      if (step.remote === undefined) return { ...result, error }
+      return {
+        ...result,
+        error,
+        rejectedWith: rejectionOf(thrown),
+        isThrottled: isThrottled(thrown),
+        busyMs: busyMsOf(thrown),
+      }
+    }
   }
-  if (result.kind === 'done') return attempt.partial ?? result
-  // A callee may forget its refusal, so that a duplicate of the request succeeds. The compensation prevents that.
-  if (result.kind === 'refused' && step.compensate === 'remote' && attempt.isCalled)
-    return { ...result, isInDoubt: result.isInDoubt || !step.refusalIsFinal }
-  return result
 }
 
 /** Turns a result that would make the saga outgrow its record into a failure. */
@@ -172,7 +175,7 @@ export function isLost({ stopped }: SagaOwnership): boolean {
 export function applyResult(
   { plan, nested }: Execution,
   before: SagaState,
-  { kind, index }: Move & { index: number },
+  { kind, index }: Call,
   result: CallResult,
   nowMs: number,
 ): SagaState {
@@ -180,14 +183,21 @@ export function applyResult(
     nested.size === 0
       ? before
       : { ...before, nested: { ...before.nested, ...Object.fromEntries(nested) } }
-  if (result.kind === 'cut' && result.isGraceful) return recordHandover(state, index)
-  if (result.kind === 'cut') return recordInterruption(plan, state, index, nowMs)
-  if (result.kind === 'derived') return recordDerived(state, index, result.derived)
-  if (result.kind === 'ongoing')
-    return recordOngoing(state, index, plan.steps[index]?.kind === 'pivot')
-  if (result.kind === 'batch') return recordBatch(state, index, result.after)
-  const transition = kind === 'run' ? recordRunResult : recordUndoResult
-  return transition(plan, state, index, result, nowMs)
+  switch (result.kind) {
+    case 'cut':
+      return result.isGraceful
+        ? recordHandover(state, index)
+        : recordInterruption(plan, state, index, nowMs)
+    case 'derived':
+      return recordDerived(state, index, result.derived)
+    case 'ongoing':
+      return recordOngoing(state, index, plan.steps[index]?.kind === 'pivot')
+    case 'batch':
+      return recordBatch(state, index, result.after)
+    default:
+      if (kind === 'run') return recordRunResult(plan, state, index, result, nowMs)
+      return recordUndoResult(plan, state, index, result, nowMs)
+  }
 }
 
 /** Rolls back if the saga's timeout has passed. It uses wall clocks, because a saga spans processes. */
@@ -208,7 +218,7 @@ function remainingMs({ runtime, plan }: Execution, { startedAtMs }: SagaState): 
 export function planRetry(
   execution: Execution,
   state: SagaState,
-  move: Move & { index: number },
+  move: Call,
   result: CallResult,
 ): number {
   if (result.kind === 'done' || result.kind === 'cut' || result.kind === 'derived') return 0
@@ -221,9 +231,10 @@ export function planRetry(
     observer.event('sagaStepDeferred', { saga: plan.name, id, step, retryMs })
     return retryMs
   }
-  // A wait that the callee has asked for counts as no failure.
-  const waits = result.kind === 'failed' && result.busyMs ? 1 : 0
-  const pauseMs = retryDelayMs(execution, state, move, failures || waits, result.thrown)
+  // A wait that the callee has asked for counts as no failure, but needs a delay too.
+  const isBusy = result.kind === 'failed' && Boolean(result.busyMs)
+  const delays = isBusy ? Math.max(1, failures) : failures
+  const pauseMs = retryDelayMs(execution, state, move, delays, result.thrown)
   reportFailure(execution, state, move, result, pauseMs)
   return pauseMs
 }
@@ -232,7 +243,7 @@ export function planRetry(
 function retryDelayMs(
   execution: Execution,
   state: SagaState,
-  { kind, index }: Move & { index: number },
+  { kind, index }: Call,
   failures: number,
   thrown?: unknown,
 ): number {
@@ -286,7 +297,7 @@ const nextMoveLabels: Readonly<Record<Move['kind'], string>> = {
 function reportFailure(
   { observer, plan, id }: Execution,
   state: SagaState,
-  { kind, index }: Move & { index: number },
+  { kind, index }: Call,
   result: Exclude<StepResult, { kind: 'done' }>,
   pauseMs: number,
 ): void {

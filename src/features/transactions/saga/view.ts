@@ -2,26 +2,23 @@
  * Views of a stored saga, for people and programs, and the keys of its record.
  */
 
-import type { Observer } from '../../../core/observability/observer.ts'
 import type { DurableView, End } from '../../../core/ports/durable.ts'
-import type { DecisionRunner } from '../../../core/primitives/decision/decision-runner.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../core/primitives/decision/types.ts'
-import { jsonOf, restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
-import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
-import type { DefinitionRegistry } from './definition-registry.ts'
+import { jsonOf } from '../../../core/values/json/embedded.ts'
+import { isDiscarded, parkedSince, type TransactionListing } from '../host/listing.ts'
+import { type ResultReader, toStepView } from '../steps/step-record.ts'
 import {
   collectResults,
   parkedOf,
-  type ResultReader,
   type RollbackCause,
   type SagaEnd,
   type SagaOwnership,
   type SagaState,
   type StepState,
+  type StoredOutcome,
 } from './state.ts'
-import { isInFlight, nextBatch } from './transitions.ts'
-import type { SagaOutcome, SagaView } from './types.ts'
+import { isInFlight, isPending, mayHaveEffect, nextBatch } from './transitions.ts'
 
 export const sagaPrefix: string = 'saga/'
 
@@ -45,23 +42,6 @@ export function nameOf(key: string): string {
   return key.slice(sagaPrefix.length, key.indexOf('/', sagaPrefix.length))
 }
 
-/** Accepts a stored decision or a live ownership. */
-export function toSagaView(
-  saga: Pick<StoredSaga, 'key' | 'epoch' | 'state' | 'owner'> & {
-    readonly outcome?: StoredSaga['outcome'] | undefined
-  },
-): SagaView {
-  const { key, epoch, state, owner, outcome: end } = saga
-  const parked = parkedOf(state, epoch)
-  const fields = state ? viewFields(state, parked) : { name: nameOf(key), version: 0, steps: [] }
-  const common = { cursor: key, id: idOf(key), epoch: String(epoch), ...fields }
-  if (end !== undefined) {
-    return { ...common, status: end.outcome.status, endedAtMs: end.endedAtMs }
-  }
-  const status = parked ? 'parked' : (state?.direction ?? 'forward')
-  return { ...common, status, ...(owner === undefined ? {} : { owner }) }
-}
-
 /** Lists the items of an `each` step in its place. Those of the current batch have the status of the step. */
 export function listSteps(steps: readonly StepState[]): readonly StepState[] {
   return steps.flatMap((step) => {
@@ -76,32 +56,6 @@ export function listSteps(steps: readonly StepState[]): readonly StepState[] {
   })
 }
 
-function viewFields(
-  { saga: name, version, cause, steps, startedAtMs }: SagaState,
-  parked: SagaView['parked'],
-) {
-  return {
-    name,
-    version,
-    // The history of attempts is for the console's page of one saga, which reads the record.
-    steps: listSteps(steps).map(({ failed: _, input: __, rejected: ___, ...step }) =>
-      typesOf(step.result) ? { ...step, result: restoreEmbedded(step.result) } : step,
-    ),
-    startedAtMs,
-    ...(cause ? { cause } : {}),
-    ...(parked ? { parked } : {}),
-  }
-}
-
-export function toSagaOutcome<Results>(
-  { outcome }: Pick<SagaEnd, 'outcome'>,
-  state: SagaState | null,
-  read: ResultReader,
-): SagaOutcome<Results> {
-  if (outcome.status !== 'completed') return outcome
-  return { status: 'completed', results: (state ? collectResults(state, read) : {}) as Results }
-}
-
 /** Set once an unfinished saga can only end one way. */
 export function sagaDecision({
   direction,
@@ -113,43 +67,43 @@ export function sagaDecision({
   return pivot?.status === 'done' || pivot?.status === 'skipped' ? 'committed' : undefined
 }
 
-export function toDurableView<Results>(
-  saga: StoredSaga,
+/** The steps that have yet to run or be compensated. */
+export function pendingSteps({ direction, shape, steps }: SagaState): string[] {
+  const namesOf = (pending: readonly StepState[]) => pending.map(({ name }) => name)
+  if (direction === 'forward') return namesOf(listSteps(steps).filter(isPending))
+  const compensated = listSteps(steps.filter((_, index) => (shape?.[index] ?? 'c') === 'c'))
+  return namesOf(compensated.filter((step) => step.status === 'running' || mayHaveEffect(step)))
+}
+
+export function toDurableView(
+  { key, epoch, state, outcome }: StoredSaga,
   read: ResultReader = jsonOf,
-): DurableView<End<Results>> {
-  const { name, id, status, steps, parked } = toSagaView(saga)
-  const stepViews = steps.map(
-    ({ name: step, status: stepStatus, attempts, startedAtMs, ...more }) => {
-      const endedAtMs = more.undoEndedAtMs ?? more.endedAtMs
-      return {
-        name: step,
-        status: stepStatus,
-        attempts,
-        ...(more.address === undefined ? {} : { address: more.address }),
-        ...(startedAtMs === undefined ? {} : { startedAtMs }),
-        ...(endedAtMs === undefined ? {} : { endedAtMs }),
-        ...(more.error === undefined ? {} : { error: more.error.message }),
-        ...(more.error?.stack === undefined ? {} : { errorStack: more.error.stack }),
-      }
-    },
-  )
-  const tags = saga.state?.tags
-  const common = { name, id, ...(tags && { tags }), steps: stepViews }
-  if (saga.outcome === undefined) {
-    const decision = saga.state && sagaDecision(saga.state)
-    const open = { ...common, ...(decision && { decision }) }
-    if (status !== 'parked' || parked === undefined) return { ...open, status: 'running' }
-    return { ...open, status, reason: parked.reason }
+): DurableView<End<unknown>> {
+  const common = {
+    name: nameOf(key),
+    id: idOf(key),
+    ...(state?.tags && { tags: state.tags }),
+    steps: listSteps(state?.steps ?? []).map(toStepView),
   }
-  const end = toEnd(toSagaOutcome<Results>(saga.outcome, saga.state, read))
-  return { ...common, status: 'ended', end }
+  if (outcome !== undefined)
+    return { ...common, status: 'ended', end: toEnd(state, outcome.outcome, read) }
+  const decision = state && sagaDecision(state)
+  const open = { ...common, ...(decision && { decision }) }
+  const parked = parkedOf(state, epoch)
+  return parked
+    ? { ...open, status: 'parked', reason: parked.reason }
+    : { ...open, status: 'running' }
 }
 
 /** Converts an outcome to the result type that all kinds of transaction share. */
-export function toEnd<Results>(outcome: SagaOutcome<Results>): End<Results> {
+export function toEnd(
+  state: SagaState | null,
+  outcome: StoredOutcome,
+  read: ResultReader,
+): End<unknown> {
   switch (outcome.status) {
     case 'completed':
-      return { status: 'committed', results: outcome.results }
+      return { status: 'committed', results: state ? collectResults(state, read) : {} }
     case 'compensated':
       return { status: 'rolled-back', reason: describeCause(outcome.cause) }
     case 'cancelled':
@@ -190,26 +144,14 @@ function describeCause(cause: RollbackCause): string {
   }
 }
 
-const snapshotMax = 100
-
-/** Publishes the snapshot `sagas`: what this process is running, and what it has passed over. @returns a function that withdraws it. */
-export function publishSagaSnapshot(
-  observer: Observer,
-  runner: DecisionRunner,
-  registry: DefinitionRegistry,
-): () => void {
-  return observer.snapshot('sagas', () => {
-    const owned = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
-    const running = owned.slice(0, snapshotMax).map((ownership) => {
-      const { name, id, version, status, steps } = toSagaView(ownership as SagaOwnership)
-      return {
-        name,
-        id,
-        version,
-        status,
-        steps: steps.map(({ name, status }) => ({ name, status })),
-      }
-    })
-    return { running, unclaimable: registry.unclaimable() }
-  })
+/** A running saga in the node's snapshot. */
+export function toSnapshotEntry({ key, epoch, state, outcome }: SagaOwnership): object {
+  const openStatus = parkedOf(state, epoch) ? 'parked' : state.direction
+  return {
+    name: state.saga,
+    id: idOf(key),
+    version: state.version,
+    status: outcome?.outcome.status ?? openStatus,
+    steps: listSteps(state.steps).map(({ name, status }) => ({ name, status })),
+  }
 }

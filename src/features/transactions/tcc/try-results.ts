@@ -12,7 +12,7 @@ import { sleep } from '../../../core/runtime/sleep.ts'
 import { embeddedText, embedText } from '../../../core/values/json/embedded.ts'
 import type { Round } from '../coordinator/round.ts'
 import type { BranchState, CommitState } from '../coordinator/state.ts'
-import { discardedError, isDiscarded } from '../steps/listing.ts'
+import { discardedError, isDiscarded } from '../host/listing.ts'
 
 /** With more branches, each result gets its own record. Rewriting the transaction for each would be quadratic. */
 const inlineBranchesMax = 32

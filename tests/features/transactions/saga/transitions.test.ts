@@ -6,19 +6,22 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { defineSaga, type SagaPlan } from '../../../../src/features/transactions/saga/definition.ts'
+import { resumeAfterTakeover } from '../../../../src/features/transactions/saga/progress/interruptions.ts'
 import { applyRetry } from '../../../../src/features/transactions/saga/progress/parking.ts'
-import type { SagaState, StepError } from '../../../../src/features/transactions/saga/state.ts'
+import {
+  recordRunResult,
+  recordUndoResult,
+  type StepResult,
+} from '../../../../src/features/transactions/saga/progress/results.ts'
+import type { SagaState } from '../../../../src/features/transactions/saga/state.ts'
 import {
   applyCancel,
   initialState,
   isPastPivot,
   nextMove,
   recordIntent,
-  recordRunResult,
-  recordUndoResult,
-  resumeAfterTakeover,
-  type StepResult,
 } from '../../../../src/features/transactions/saga/transitions.ts'
+import type { StepError } from '../../../../src/features/transactions/steps/step-record.ts'
 
 type Happening = 'done' | 'refused' | 'not-applied' | 'unknown' | 'invalid' | 'crash' | 'cancel'
 

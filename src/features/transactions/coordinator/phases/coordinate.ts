@@ -6,14 +6,17 @@
  * After C. Mohan, B. Lindsay and R. Obermarck, *Transaction Management in the R\* Distributed Database Management System*
  * (1986).
  */
+
 import { backoffMs } from '../../../../core/runtime/backoff.ts'
-import { parkedRetryMsDefault } from '../../steps/parking.ts'
+import { parkedRetryMsDefault } from '../../host/parking.ts'
 import { recordDatabaseIds } from '../adoption.ts'
 import type { CommitProtocol } from '../protocol.ts'
 import type { Round } from '../round.ts'
 import {
+  type BranchState,
   type CommitRequest,
   type CommitState,
+  hasBranchInDoubt,
   isDeclared,
   joinsRequestId,
   withRegistrations,
@@ -26,6 +29,7 @@ const backoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 /** The number of failed rounds before the transaction is parked, which takes about eight minutes. */
 const failuresMax = 30
 const shortAttemptMs = 1_000
+
 /** Runs one round, until the transaction is settled or released. If it throws, the next owner takes over. */
 export async function coordinate(
   round: Round,
@@ -40,29 +44,29 @@ export async function coordinate(
   if (state.xid === undefined) recordDatabaseIds(protocol, state.steps)
   const participants = protocol.participants(round)
   try {
-    let verdict = ownership.outcome ?? (await decide(round, participants, isNew))
-    if (
-      verdict !== undefined &&
-      ownership.outcome === undefined &&
-      !(await ownership.resolve(unlessCancelled(round, verdict), round.copyState())).won
-    )
-      return
-    verdict = ownership.outcome
+    if (ownership.outcome === undefined) {
+      const proposed = await decide(round, participants, isNew)
+      // A write during the vote may have found the decision of another caller.
+      if (proposed !== undefined && ownership.outcome === undefined) {
+        const { won } = await ownership.resolve(unlessCancelled(round, proposed), round.copyState())
+        if (!won) return
+      }
+    }
+    const decision = ownership.outcome
     // The end of the vote is stored, so no further branch can register.
     state.steps = withRegistrations(state, ownership.requests).steps
-    if (verdict === undefined) return await postpone(round, handledRequestIds)
+    if (decision === undefined) return await postpone(round, handledRequestIds)
     const slot = round.onDecided?.()
     if (state.parked?.needsOperator)
       return await waitForOperator(round, state.parked, handledRequestIds)
-    if (slot === 'no-slot' && state.steps.some(({ doubt }) => doubt)) {
+    if (slot === 'no-slot' && hasBranchInDoubt(state)) {
       if (state.way === 'TCC') return await handOver(round, handledRequestIds)
       // Prepared branches hold locks, so they get a short attempt before they wait for a slot.
       round.finishTimeoutMs = shortAttemptMs
     }
-    await runSecondPhase(round, participants, verdict.status)
-    await (state.steps.some(({ doubt }) => doubt)
-      ? postpone(round, handledRequestIds)
-      : settle(round, verdict))
+    await runSecondPhase(round, participants, decision.status)
+    if (hasBranchInDoubt(state)) await postpone(round, handledRequestIds)
+    else await settle(round, decision)
   } finally {
     participants.close?.()
   }
@@ -110,36 +114,39 @@ function reportParked(
 const handOver = (round: Round, answered: readonly string[]): Promise<void> =>
   round.ownership.giveUp({ state: round.copyState(), answered, dueInMs: 0 })
 
-/** Makes it due again after a pause. Parking alerts the operator and lengthens the pause, but the attempts go on. */
+/** Releases a transaction that this round could not finish, and makes it due again after a pause. */
 async function postpone(round: Round, handledRequestIds: readonly string[]): Promise<void> {
   const { ownership, state, node } = round
   if (ownership.stopped !== undefined) return handOver(round, handledRequestIds)
+  const open = state.steps.filter(({ doubt }) => doubt)
+  const isUnreachable = ({ error }: BranchState): boolean => error?.code === 'configuration'
   // The branches that this process can reach are retried first, because a blocked transaction gets no attempts.
-  if (
-    ownership.outcome &&
-    state.steps.some(({ doubt, error }) => doubt && error?.code !== 'configuration')
-  )
-    state.blocked = undefined
+  if (ownership.outcome && !open.every(isUnreachable)) state.blocked = undefined
   if (state.blocked !== undefined) {
     await handOver(round, handledRequestIds)
     return reportParked(round, state.blocked)
   }
   // A branch that responds "ongoing" has not failed.
   state.failures = (state.failures ?? 0) + (round.hasFailed ? 1 : 0)
-  const open = state.steps.filter(({ doubt }) => doubt)
   // Only a deploy changes `joins.allow`.
-  if (
-    open.length > 0 &&
-    open.every(({ joined, error }) => joined && error?.code === 'configuration')
-  )
-    state.failures = Math.max(state.failures, failuresMax)
-  if (state.failures < failuresMax) {
-    const rounds = round.hasFailed ? state.failures : ownership.epoch
-    const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', rounds)
-    const dueInMs = Math.ceil(Math.max(pauseMs, round.retryAfterMs))
-    return ownership.giveUp({ state: round.copyState(), answered: handledRequestIds, dueInMs })
-  }
+  const needsDeploy = open.length > 0 && open.every((step) => step.joined && isUnreachable(step))
+  if (needsDeploy) state.failures = Math.max(state.failures, failuresMax)
+  if (state.failures >= failuresMax) return park(round, open, handledRequestIds)
+  const rounds = round.hasFailed ? state.failures : ownership.epoch
+  const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', rounds)
+  const dueInMs = Math.ceil(Math.max(pauseMs, round.retryAfterMs))
+  await ownership.giveUp({ state: round.copyState(), answered: handledRequestIds, dueInMs })
+}
+
+/** Parking alerts the operator and lengthens the pause, but the attempts go on. */
+async function park(
+  round: Round,
+  open: readonly BranchState[],
+  handledRequestIds: readonly string[],
+): Promise<void> {
+  const { ownership, state, node } = round
   const stuck = ownership.outcome && (open.find(({ error }) => error) ?? open[0])
+  // Without a decision, the last step has the arbiter's error.
   const { name: step, error } = stuck ?? round.step(state.steps.findLastIndex(isDeclared))
   const reason = error?.message ?? 'no answer'
   const before = state.parked

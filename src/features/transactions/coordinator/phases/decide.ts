@@ -6,7 +6,7 @@ import type { Runtime } from '../../../../core/runtime/runtime.ts'
 import type { Participants } from '../protocol.ts'
 import { findCommittedBranch } from '../remote-states.ts'
 import type { Round } from '../round.ts'
-import { type CommitDecision, type CommitState, isDeclared, rollbackDecision } from '../state.ts'
+import { type CommitDecision, type CommitState, isLocal, rollbackDecision } from '../state.ts'
 
 /** The failed rounds for which recovery waits for a remote branch that may have committed: up to about a minute. */
 const askRoundsMax = 8
@@ -39,24 +39,20 @@ export async function decide(
 ): Promise<CommitDecision | undefined> {
   const { ownership, state, node } = round
   if (state.arbiter !== undefined) return arbitrate(round, participants, 'rolled-back')
+  // It was stored while no slot was free, so its vote has not begun.
   const wasQueued = state.xid === undefined
+  if (!wasQueued && !isNew) return decideAfterTakeover(round, participants)
   if (wasQueued) {
     state.xid = queuedXid(state) ?? newXid(node.runtime, ownership.epoch)
     await ownership.save(round.copyState())
-  } else if (!isNew) {
-    round.presumeCalled()
-    await participants.resume?.()
-    const isCommitted = await checkCommitted(round, participants, false)
-    if (isCommitted === undefined) return endRegistration(round)
-    if (isCommitted) return restoreCommit(round)
-    return decideByRemoteBranches(round)
   }
   await participants.vote()
   const abortReason = round.abortReason()
-  const isCommitted =
-    abortReason !== undefined && wasQueued && (await checkCommitted(round, participants, true))
+  // A queued record may be a restored copy, whose vote has failed because the original one has committed.
+  const mayBeRestored = wasQueued && abortReason !== undefined
+  const isCommitted = mayBeRestored ? await checkCommitted(round, participants, true) : false
   if (isCommitted !== false) {
-    // The record was restored. This vote is dropped, and the branches of the original one are finished.
+    // This vote is dropped, and the branches of the original one are finished.
     participants.close?.()
     for (const step of state.steps) delete step.result
     return isCommitted ? restoreCommit(round) : endRegistration(round)
@@ -68,12 +64,22 @@ export async function decide(
   return arbitrate(round, participants, round.cancelReason() ? 'rolled-back' : 'committed')
 }
 
+/** Presumes an abort, unless a participant shows that the transaction has committed. */
+async function decideAfterTakeover(
+  round: Round,
+  participants: Participants,
+): Promise<CommitDecision | undefined> {
+  round.presumeCalled()
+  await participants.resume?.()
+  const isCommitted = await checkCommitted(round, participants, false)
+  if (isCommitted === undefined) return endRegistration(round)
+  return isCommitted ? restoreCommit(round) : decideByRemoteBranches(round)
+}
+
 async function decideByRemoteBranches(round: Round): Promise<CommitDecision | undefined> {
   const { state, node } = round
   // A local database of a two-phase commit commits first, and has been asked.
-  const hasLocalMarker =
-    state.way !== 'TCC' &&
-    state.steps.some((step) => isDeclared(step) && step.address === undefined)
+  const hasLocalMarker = state.way !== 'TCC' && state.steps.some(isLocal)
   const found = hasLocalMarker ? 'none' : await findCommittedBranch(round)
   if (found === 'unknown' && (state.failures ?? 0) < askRoundsMax) return endRegistration(round)
   if (typeof found === 'string') return rollbackDecision(round.abortReason() ?? coordinatorLost)
@@ -100,6 +106,7 @@ export async function checkCommitted(
   }
 }
 
+/** Stores that the vote is over, so that no branch can register while the decision is still unknown. */
 async function endRegistration({ state, ownership }: Round): Promise<undefined> {
   if (state.isVoteOver) return
   state.isVoteOver = true

@@ -7,7 +7,7 @@ import { toIdempotencyKey } from '../../steps/step-ids.ts'
 import type { Participants } from '../protocol.ts'
 import { finishRemotely } from '../remote-calls.ts'
 import type { Round } from '../round.ts'
-import { type BranchState, type CommitDecision, type CommitState, isDeclared } from '../state.ts'
+import { type BranchState, type CommitDecision, type CommitState, isLocal } from '../state.ts'
 import { forEachInDoubt } from '../step-branches.ts'
 
 export async function finishBranch(
@@ -18,7 +18,7 @@ export async function finishBranch(
 ): Promise<void> {
   const step = round.step(index)
   step.attempts += 1
-  const ending = await round.call(index, 'finish', (context) => {
+  const attempt = await round.call(index, 'finish', (context) => {
     if (step.joined || round.definitionOf(index)?.remote)
       return finishRemotely(round, index, decided, context)
     const idempotencyKey = toIdempotencyKey(
@@ -27,11 +27,11 @@ export async function finishBranch(
     )
     return participants.finish(index, decided, Object.assign(context, { idempotencyKey }))
   })
-  if (ending.kind !== 'done' || ending.result === 'ongoing') return
+  if (attempt.kind !== 'done' || attempt.result === 'ongoing') return
   step.doubt = undefined
-  step.status = ending.result === 'committed' ? 'done' : 'undone'
-  if (ending.result === decided) return
-  round.state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
+  step.status = attempt.result === 'committed' ? 'done' : 'undone'
+  if (attempt.result === decided) return
+  round.state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${attempt.result}`
 }
 
 /** Sends the decision to all participants concurrently, so that one that is down does not delay the others. */
@@ -50,11 +50,13 @@ export async function runSecondPhase(
     return !step.doubt
   })
   const all = Promise.all(attempts)
-  await Promise.race(attempts.map(async (attempt) => (await attempt) || all))
-  if (first.some(({ doubt }) => !doubt))
-    await forEachInDoubt(state, async (step, index) =>
-      first.includes(step) ? undefined : finish(step, index),
-    )
+  // Waits until one of them has committed, or all have failed.
+  await Promise.race(attempts.map(async (hasCommitted) => (await hasCommitted) || all))
+  if (first.some(({ doubt }) => !doubt)) {
+    await forEachInDoubt(state, async (step, index) => {
+      if (!first.includes(step)) await finish(step, index)
+    })
+  }
   await all
 }
 
@@ -64,13 +66,15 @@ export async function runSecondPhase(
  */
 function branchesToCommitFirst({ way, arbiter, steps }: CommitState): readonly BranchState[] {
   if (way === 'TCC' || arbiter !== undefined) return []
-  const local = steps.filter((step) => isDeclared(step) && step.address === undefined)
-  return local.length < steps.length && local.every(({ doubt }) => doubt) ? local : []
+  const local = steps.filter(isLocal)
+  const hasRemote = local.length < steps.length
+  const noneHasCommitted = local.every(({ doubt }) => doubt)
+  return hasRemote && noneHasCommitted ? local : []
 }
 
-export async function settle(round: Round, verdict: CommitDecision): Promise<void> {
+export async function settle(round: Round, decision: CommitDecision): Promise<void> {
   markEnded(round)
-  if ((await round.ownership.settle(verdict, round.copyState())).won) reportEnded(round, verdict)
+  if ((await round.ownership.settle(decision, round.copyState())).won) reportEnded(round, decision)
 }
 
 export function markEnded({ state, node }: Round): void {
@@ -80,9 +84,9 @@ export function markEnded({ state, node }: Round): void {
 
 export function reportEnded(
   { state: { name, mixed }, node, id }: Round,
-  verdict: CommitDecision,
+  decision: CommitDecision,
 ): void {
-  const status = mixed === undefined ? verdict.status : 'mixed'
+  const status = mixed === undefined ? decision.status : 'mixed'
   if (mixed !== undefined) node.observer.event('transactionMixed', { name, id, reason: mixed })
   node.observer.event('transactionEnded', { name, id, status })
   node.observer.count('transactionsEnded', { name, status })

@@ -2,7 +2,7 @@
  * Ends a transaction that an operator has forced, and releases the locks of its remote branches.
  */
 import { retainMsDefault } from '../../../../core/primitives/decision/decision.ts'
-import { parkedRetryMsDefault } from '../../steps/parking.ts'
+import { parkedRetryMsDefault } from '../../host/parking.ts'
 import type { CommitProtocol } from '../protocol.ts'
 import type { Round } from '../round.ts'
 import {
@@ -18,18 +18,24 @@ import { finishBranch, markEnded, reportEnded, settle } from './finish.ts'
 /** Recovery applies the stored outcome to prepared branches, so it follows a decision that the databases hold. */
 export async function settleByForce(round: Round, protocol: CommitProtocol<never>): Promise<void> {
   const { ownership, state } = round
-  const isCommitted =
-    ownership.outcome === undefined &&
-    (state.arbiter !== undefined || state.isVoteOver) &&
-    (await checkCommitted(round, protocol.participants(round), false))
-  const verdict: CommitDecision =
-    ownership.outcome ?? (isCommitted ? { status: 'committed' } : rollbackDecision('forced'))
-  if (!state.steps.some((step) => holdsRemoteLocks(state, step))) return settle(round, verdict)
-  if (ownership.outcome === undefined && !(await ownership.resolve(verdict, round.copyState())).won)
-    return
+  const isCommitted = ownership.outcome === undefined && (await hasCommitted(round, protocol))
+  const found: CommitDecision = isCommitted ? { status: 'committed' } : rollbackDecision('forced')
+  const decision = ownership.outcome ?? found
+  if (!state.steps.some((step) => holdsRemoteLocks(state, step))) return settle(round, decision)
+  if (ownership.outcome === undefined) {
+    const { won } = await ownership.resolve(decision, round.copyState())
+    if (!won) return
+  }
   markEnded(round)
   await releaseForced(round)
-  reportEnded(round, verdict)
+  reportEnded(round, decision)
+}
+
+/** An unavailable database counts as one that has not committed. */
+async function hasCommitted(round: Round, protocol: CommitProtocol<never>): Promise<boolean> {
+  const { arbiter, isVoteOver } = round.state
+  if (arbiter === undefined && !isVoteOver) return false
+  return (await checkCommitted(round, protocol.participants(round), false)) === true
 }
 
 /** The recovery scan finds only local branches. One that refuses the decision has been ended by hand. */

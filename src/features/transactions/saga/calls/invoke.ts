@@ -13,7 +13,7 @@ import type { PlannedStep } from '../definition.ts'
 import { type Derived, toDerived } from '../progress/partial-results.ts'
 import type { SagaState, StepState } from '../state.ts'
 import { type AttemptLimit, discardResult } from '../step-attempt.ts'
-import type { Move } from '../transitions.ts'
+import type { Call } from '../transitions.ts'
 import {
   type ArgumentSource,
   buildArguments,
@@ -28,7 +28,7 @@ type Caller = ArgumentSource & BranchCaller & { readonly id: string }
 
 export interface StepCall {
   readonly state: SagaState
-  readonly move: Move & { readonly index: number }
+  readonly move: Call
   /** The input in its stored form. */
   readonly input: unknown
   readonly item?: { readonly index: number; readonly progress: StepState }
@@ -45,6 +45,7 @@ export interface Attempt {
   readonly progress: StepState
   readonly number: number
   readonly epoch: number
+  /** Whether it may have had an effect. It stays `false` if it failed before the call, or the request was not applied. */
   isCalled: boolean
   /** The callee has stored its refusal. */
   isRefusalFinal?: boolean
@@ -132,8 +133,10 @@ async function send(
   } catch (error) {
     const status = rejectionOf(error)
     const { rejected, attempts, name: step } = progress
-    const isRepeat = status !== undefined && status === rejected?.status
-    if (move.kind === 'undo' && isRepeat && rejected?.attempt === attempts) {
+    // A callee that rejects the compensation as it rejected every attempt of the action has nothing to undo.
+    const wasAlwaysRejected = rejected?.attempt === attempts
+    const isRejectedAgain = status !== undefined && status === rejected?.status
+    if (move.kind === 'undo' && wasAlwaysRejected && isRejectedAgain) {
       const fields = { name: caller.plan.name, id: caller.id, step, status }
       caller.observer.event('rollbackRejected', fields)
       return null

@@ -41,10 +41,8 @@ async function performBatch(
   ownership: CallOwner,
   call: StepCall,
 ): Promise<BatchResult> {
-  const {
-    plan,
-    runtime: { clock },
-  } = execution
+  const { plan } = execution
+  const { clock } = execution.runtime
   const { kind, index: stepIndex } = call.move
   const step = plan.steps[stepIndex] as PlannedStep
   const progress = call.state.steps[stepIndex] as StepState
@@ -89,13 +87,13 @@ async function performBatch(
       if (result.kind === 'done') return
       const delayMs = planRetry(ofItems, state, move, result)
       if (result.kind === 'ongoing') ongoing += 1
-      if (delayMs > execution.localWaitMaxMs || ongoing >= ongoingLimit || execution.isDraining())
+      // A pause of the whole batch ends it, and the executor waits after it has stored the results.
+      const isTooLong = delayMs > execution.localWaitMaxMs
+      if (isTooLong || ongoing >= ongoingLimit || execution.isDraining())
         pauseMs = Math.max(pauseMs, delayMs)
-      if (shouldStop()) shared.wake()
-      else {
-        const leftMs = await waitForRetry(execution, owner, delayMs)
-        pauseMs = Math.max(pauseMs, leftMs)
-      }
+      if (shouldStop()) return shared.wake()
+      const leftMs = await waitForRetry(execution, owner, delayMs)
+      pauseMs = Math.max(pauseMs, leftMs)
     }
   }
 
@@ -112,8 +110,10 @@ async function performBatch(
 /** The failures of a thousand items would not fit the record. Each was reported as an event. */
 function withoutHistory(state: SagaState): SagaState {
   let errors = 0
-  const steps = state.steps.map(({ failed: _, error, ...item }) =>
-    error && item.status !== 'skipped' && errors++ < errorsMax ? { ...item, error } : item,
-  )
+  const steps = state.steps.map(({ failed: _, error, ...item }) => {
+    if (!error || item.status === 'skipped' || errors === errorsMax) return item
+    errors += 1
+    return { ...item, error }
+  })
   return { ...state, steps }
 }

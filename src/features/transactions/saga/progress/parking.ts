@@ -17,11 +17,15 @@ export function parkedMove(
   { parked, steps, direction }: SagaState,
 ): Move | undefined {
   if (parked === undefined) return undefined
-  const index = steps.findIndex(({ name }) => name === parked.step.split('/')[0])
-  const [step, planned] = [steps[index], plan.steps[index]]
+  // An item is named `step/<index>`.
+  const [stepName] = parked.step.split('/')
+  const index = steps.findIndex(({ name }) => name === stepName)
+  const step = steps[index]
+  const planned = plan.steps[index]
   if (step === undefined || planned === undefined) return undefined
-  if (!(parked.isTransient ?? wasTransient(step, parked.reason, planned.retry.parkAfter)))
-    return undefined
+  const isTransient =
+    parked.isTransient ?? wasTransient(step, parked.reason, planned.retry.parkAfter)
+  if (!isTransient) return undefined
   return { kind: direction === 'back' ? 'undo' : 'run', index }
 }
 

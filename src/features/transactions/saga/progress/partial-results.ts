@@ -37,38 +37,36 @@ export function recordDerived(state: SagaState, index: number, derived: Derived)
 
 /** A pivot in progress cannot be cancelled, but is not in doubt: a later refusal is the result of the same work. */
 export function recordOngoing(state: SagaState, index: number, isPivot: boolean): SagaState {
-  return withStep(state, index, (step) => ({
-    ...step,
-    ongoing: (step.ongoing ?? 0) + 1,
-    ...(step.status === 'undoing'
-      ? { undoEnded: step.undoAttempts ?? 0 }
-      : { status: 'waiting', ...(!isPivot && { doubt: true }) }),
-  }))
+  return withStep(state, index, (before) => {
+    const step = { ...before, ongoing: (before.ongoing ?? 0) + 1 }
+    if (step.status === 'undoing') return { ...step, undoEnded: step.undoAttempts ?? 0 }
+    return isPivot ? { ...step, status: 'waiting' } : { ...step, status: 'waiting', doubt: true }
+  })
 }
 
 /** Whether a call that must succeed is in progress at its service. That never parks the saga, and `cancel` cannot end it. */
 export function isDeferred({ steps, direction, shape = '' }: SagaState): boolean {
-  return steps.some((step, index) =>
-    (step.items ?? [step]).some((call) =>
-      direction === 'back'
-        ? call.ongoing && call.status === 'undoing' && call.undoEnded !== undefined
-        : call.ongoing && isPending(call) && (shape[index] === 'p' || shape[index] === 'r'),
-    ),
-  )
+  return steps.some((step, index) => {
+    const ongoing = (step.items ?? [step]).filter((call) => call.ongoing)
+    if (direction === 'back')
+      return ongoing.some(
+        ({ status, undoEnded }) => status === 'undoing' && undoEnded !== undefined,
+      )
+    const mustSucceed = shape[index] === 'p' || shape[index] === 'r'
+    return mustSucceed && ongoing.some(isPending)
+  })
 }
 
 /** @param after the state after the batch, with the items as its steps. */
 export function recordBatch(before: SagaState, index: number, after: SagaState): SagaState {
   const { steps: items, cause, parked } = after
-  const state = withStep(before, index, (step) => ({
-    ...withoutFailures(step),
-    items,
-    ...(step.status === 'undoing'
-      ? {
-          status: items.some(mayHaveEffect) ? 'undoing' : 'undone',
-          undoEnded: step.undoAttempts ?? 0,
-        }
-      : { status: items.some(isPending) ? 'waiting' : 'done' }),
-  }))
-  return { ...(cause ? startRollback(state, cause) : state), ...(parked && { parked }) }
+  let state = withStep(before, index, (earlier) => {
+    const step = { ...withoutFailures(earlier), items }
+    if (step.status !== 'undoing')
+      return { ...step, status: items.some(isPending) ? 'waiting' : 'done' }
+    const status = items.some(mayHaveEffect) ? 'undoing' : 'undone'
+    return { ...step, status, undoEnded: step.undoAttempts ?? 0 }
+  })
+  if (cause) state = startRollback(state, cause)
+  return parked ? { ...state, parked } : state
 }

@@ -11,8 +11,8 @@ import { forceChoreography } from '../../../../features/transactions/choreograph
 import { commitOperator } from '../../../../features/transactions/coordinator/operator.ts'
 import { commitPrefix } from '../../../../features/transactions/coordinator/state.ts'
 import { discardTransaction } from '../../../../features/transactions/find-transactions/discard.ts'
-import { isCancellable } from '../../../../features/transactions/saga/definition-registry.ts'
-import { createOperatorActions } from '../../../../features/transactions/saga/operator.ts'
+import { isCancellable } from '../../../../features/transactions/saga/definition-changes.ts'
+import { SagaOperator } from '../../../../features/transactions/saga/operator.ts'
 import { sagaPrefix } from '../../../../features/transactions/saga/view.ts'
 import {
   applied,
@@ -65,7 +65,7 @@ export async function applyToTransaction(
   if (!key.startsWith(sagaPrefix))
     return (await forceChoreography(node, name, id, reason)) ? applied : changed()
   const runner = await decisionRunnerOf(node).runner()
-  const operator = createOperatorActions(node, log, runner.owned)
+  const operator = new SagaOperator(node, log, runner)
   const commands: Partial<Record<WorkAction, () => ReturnType<typeof operator.retry>>> = {
     cancel: () =>
       operator.cancel(name, id, cancelReason, (state) => isCancellable(undefined, state)),

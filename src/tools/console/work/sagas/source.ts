@@ -5,11 +5,11 @@
 import { CorruptDataError, LimitExceededError } from '../../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { RecordStore } from '../../../../core/ports/record-store.ts'
-import { decisions, retainMsDefault } from '../../../../core/primitives/decision/decision.ts'
+import { decisions } from '../../../../core/primitives/decision/decision.ts'
 import type { Decision } from '../../../../core/primitives/decision/types.ts'
 import { watchedTransactions } from '../../../../features/transactions/find-transactions/progress.ts'
-import { createInputStore } from '../../../../features/transactions/saga/inputs.ts'
-import { listTaggedKeys } from '../../../../features/transactions/steps/tag-index.ts'
+import { listTaggedKeys } from '../../../../features/transactions/host/tag-index.ts'
+import { SagaInputStore } from '../../../../features/transactions/saga/inputs.ts'
 import { type DecisionSource, withAttention } from '../decisions/attention.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { emptySource } from '../empty-source.ts'
@@ -46,7 +46,7 @@ export async function openSagaSource(node: HoldfastNode): Promise<WorkSource> {
 function createSource(node: HoldfastNode, records: RecordStore): DecisionSource {
   const store = decisions(node.runtime, records)
   const lists = createDecisionLists(node, records, transactionFamilies)
-  const inputs = createInputStore(node.runtime, records, retainMsDefault)
+  const inputs = new SagaInputStore(node.runtime, records)
 
   async function read(name: string, id: string): Promise<Decision<never, never> | undefined> {
     if (name.includes('/') || name.length > 100 || id.length > 200) return undefined

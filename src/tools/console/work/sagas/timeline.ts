@@ -7,12 +7,11 @@ import {
   isFailingBranch,
   isFailingStep,
 } from '../../../../features/transactions/find-transactions/progress.ts'
+import type { RollbackCause, StepState } from '../../../../features/transactions/saga/state.ts'
 import type {
   FailedAttempt,
-  RollbackCause,
   StepError,
-  StepState,
-} from '../../../../features/transactions/saga/state.ts'
+} from '../../../../features/transactions/steps/step-record.ts'
 import type { WorkAttempt, WorkFact, WorkStep } from '../types.ts'
 
 export interface TimelineContext {

@@ -1,5 +1,5 @@
 /**
- * What sagas and the commit protocols share about parked transactions. One that goes on trying stays parked during its
+ * Parked transactions, and the requests that operators send to them. One that goes on trying stays parked during its
  * attempts, and has an owner only then.
  */
 import { StoreBusyError } from '../../../core/errors/errors.ts'
@@ -25,6 +25,21 @@ export const parkedRetryMsDefault = 300_000
 const attemptWaitMs = 60_000
 const pollMs = 50
 
+/** Stores an operator's request, as `Decisions.request` does. Only the owner acts on it, so the state keeps a single writer. */
+export async function storeRequest(
+  log: Decisions,
+  runner: DecisionRunner,
+  ...request: Parameters<Decisions['request']>
+): ReturnType<Decisions['request']> {
+  const [key] = request
+  const result = await log.request(...request)
+  if (result !== 'stored') return result
+  // The owner sees the request at its next write or heartbeat. If the owner is this process, trigger one now.
+  const ownership = runner.owned(key)
+  await ownership?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage
+  return result
+}
+
 /**
  * Waits until no attempt runs, and then calls `act`, which must write only if the decision still has the same epoch.
  * @param act returns `undefined` to be called again, for example if the epoch has changed.
@@ -36,7 +51,8 @@ export async function betweenAttempts<State extends { readonly parked?: unknown 
   key: string,
   act: (decision: Decision<State | null, Outcome> | undefined) => Promise<Result | undefined>,
 ): Promise<Result> {
-  for (const endMs = clock.monotonicMs() + attemptWaitMs; clock.monotonicMs() < endMs; ) {
+  const endMs = clock.monotonicMs() + attemptWaitMs
+  while (clock.monotonicMs() < endMs) {
     const decision = await log.find<State | null, Outcome>(key)
     const isAttempting = decision?.owner !== undefined && decision.state?.parked !== undefined
     const result = isAttempting ? undefined : await act(decision)
@@ -115,16 +131,28 @@ export function resumeParked<State>(
   }
 
   function schedule(delayMs: number): void {
-    const due = createDeadline(runtime.clock.monotonicMs() + delayMs, () => {
-      runner.deadlines.remove(due)
-      runtime.tasks.spawn('resume-parked', async () => {
-        await search().then(outage.recovered, (error: unknown) => {
-          if (!runner.isDraining) outage.failed(error)
-          schedule(Math.min(2 * delayMs, 86_400_000))
-        })
-      })
-    })
-    if (!runner.isDraining) runner.deadlines.add(due)
+    runLater(runtime, runner, 'resume-parked', delayMs, () =>
+      search().then(outage.recovered, (error: unknown) => {
+        if (!runner.isDraining) outage.failed(error)
+        schedule(Math.min(2 * delayMs, 86_400_000))
+      }),
+    )
   }
   schedule(firstAfterMs)
+}
+
+/** Starts a background task on the runner's timer, which ends with the runner. */
+export function runLater(
+  { clock, tasks }: Runtime,
+  { deadlines, isDraining }: DecisionRunner,
+  task: string,
+  delayMs: number,
+  work: () => Promise<void>,
+): void {
+  if (isDraining) return
+  const due = createDeadline(clock.monotonicMs() + delayMs, () => {
+    deadlines.remove(due)
+    tasks.spawn(task, work)
+  })
+  deadlines.add(due)
 }
