@@ -180,8 +180,8 @@ export const drivers = [
     'delivery-ends-in-silence',
     'queue',
     'src/features/messaging/queue/in-flight.ts',
-    '!== undefined) call.abort(reason)',
-    '!== undefined) void reason',
+    'hasStarted) call.abort(reason)',
+    'hasStarted) void reason',
     'a handler is not told that its message has gone to another',
   ),
 ]

@@ -50,8 +50,8 @@ export const logs = [
     'checkpoint-before-effect',
     'topic',
     `${topic}/partition-worker.ts`,
-    'else if (payloads.canDecode(entry)) {\n',
-    'else if (payloads.canDecode(entry)) {\n        committer.markDone(entry.position)\n',
+    'const isHandled = await',
+    'this.#committer.markDone(entry.position)\n      const isHandled = await',
     'the checkpoint passes a message whose handler has not returned',
   ),
   mutant(

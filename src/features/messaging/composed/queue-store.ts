@@ -16,8 +16,8 @@ import type {
 } from '../../../core/ports/queue-store.ts'
 import type { RecordStore } from '../../../core/ports/record-store.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
-import { createDedupRecords } from './dedup-records.ts'
-import { createDeliveryFilter, type DeliveryFilter } from './delivery-filter.ts'
+import { DedupRecords } from './dedup-records.ts'
+import { DeliveryFilter } from './delivery-filter.ts'
 import { createInspection } from './inspection.ts'
 import { copyHeader, dueHeader } from './internal-headers.ts'
 import { trackQueueAges } from './queue-ages.ts'
@@ -42,7 +42,7 @@ export function composedQueues(
   runtime: Runtime,
 ): QueueStore {
   const { clock, random } = runtime
-  const dedup = createDedupRecords(records, runtime)
+  const dedup = new DedupRecords(records, runtime)
   const missing = new Set<string>(missingCapabilities(inner.capabilities))
   const support = (name: (typeof composable)[number]): Support =>
     missing.has(name) ? 'composed' : inner.capabilities[name]
@@ -65,10 +65,10 @@ export function composedQueues(
   function publishWithLongDelay(queue: string, message: QueueMessage): Promise<Published> {
     const { delayMs = 0, headers } = message
     const partMs = inner.capabilities.delayMaxMs
+    // The broker refuses a delay that cannot be split.
+    const needsParts = hasDelay && delayMs > partMs && delayMs <= delayMaxMs
     // The consumers of an existing queue may be other programs, which would take the first part for the whole.
-    if (!hasDelay || !(delayMs > partMs) || delayMs > delayMaxMs || inner.isExisting?.(queue)) {
-      return inner.publish(queue, message)
-    }
+    if (!needsParts || inner.isExisting?.(queue)) return inner.publish(queue, message)
     const due = { [dueHeader]: String(clock.wallMs() + delayMs) }
     return inner.publish(queue, { ...message, headers: { ...headers, ...due }, delayMs: partMs })
   }
@@ -117,7 +117,7 @@ export function composedQueues(
     },
     receive(queue, options, receiver) {
       let messageSource: Inflow | undefined
-      const filter = createDeliveryFilter({
+      const filter = new DeliveryFilter({
         runtime,
         dedup,
         receiver,
@@ -129,10 +129,10 @@ export function composedQueues(
         retryMaxMs: inner.capabilities.delayMaxMs,
       })
       messageSource = inner.receive(queue, options, {
-        lost: filter.receiver.lost,
+        lost: (receipt) => filter.lost(receipt),
         delivered(delivery) {
           ages?.onDelivery(queue, delivery.publishedAtMs)
-          filter.receiver.delivered(delivery)
+          filter.delivered(delivery)
         },
       })
       return withFilter(messageSource, filter)
@@ -149,10 +149,10 @@ export function composedQueues(
   }
 }
 
-const withFilter = (inner: Inflow, { settle, stop }: DeliveryFilter): Inflow => ({
-  settle,
+const withFilter = (inner: Inflow, filter: DeliveryFilter): Inflow => ({
+  settle: (receipt, settlement) => filter.settle(receipt, settlement),
   stop() {
-    stop()
+    filter.stop()
     return inner.stop()
   },
 })

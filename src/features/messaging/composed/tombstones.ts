@@ -5,13 +5,6 @@
  */
 import type { RecordStore } from '../../../core/ports/record-store.ts'
 
-export interface Tombstones {
-  /** @param dueWithinMs the delay of the copy is over by then. */
-  add(copy: string, dueWithinMs: number): Promise<void>
-  /** Returns whether an arriving copy has a tombstone, and shortens its retention if so. */
-  checkOnArrival(copy: string): Promise<boolean>
-}
-
 const space = 'queue-cancelled'
 /** The retention while the copy has not arrived. It may never have been stored. */
 const awaitedMs = 365 * 86_400_000
@@ -19,17 +12,24 @@ const awaitedMs = 365 * 86_400_000
 const droppedMs = 30 * 86_400_000
 const expiresMsMax = 100 * awaitedMs
 
-export function createTombstones(records: RecordStore): Tombstones {
-  return {
-    async add(key, dueWithinMs) {
-      const expiresInMs = Math.min(dueWithinMs + awaitedMs, expiresMsMax)
-      await records.put({ space, key, expected: 'absent', value: 'true', expiresInMs })
-    },
-    async checkOnArrival(key) {
-      const record = await records.get(space, key)
-      if (record === undefined) return false
-      await records.put({ space, key, expected: record.version, expiresInMs: droppedMs })
-      return true
-    },
+export class Tombstones {
+  readonly #records: RecordStore
+
+  constructor(records: RecordStore) {
+    this.#records = records
+  }
+
+  /** @param dueWithinMs the delay of the copy is over by then. */
+  async add(key: string, dueWithinMs: number): Promise<void> {
+    const expiresInMs = Math.min(dueWithinMs + awaitedMs, expiresMsMax)
+    await this.#records.put({ space, key, expected: 'absent', value: 'true', expiresInMs })
+  }
+
+  /** Returns whether an arriving copy has a tombstone, and shortens its retention if so. */
+  async checkOnArrival(key: string): Promise<boolean> {
+    const record = await this.#records.get(space, key)
+    if (record === undefined) return false
+    await this.#records.put({ space, key, expected: record.version, expiresInMs: droppedMs })
+    return true
   }
 }

@@ -13,7 +13,7 @@ import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { SqlValue } from '../../../core/runtime/sql.ts'
 import { formatReason } from '../dispatch/failure-reason.ts'
-import { createLocalSemaphore } from '../topic/local-semaphore.ts'
+import { LocalSemaphore } from '../topic/local-semaphore.ts'
 import { moveRow, type OutboxRow, parseRow, selectBySeq, selectDead } from './outbox-table.ts'
 import { parseOrderKey } from './stored-message.ts'
 
@@ -43,7 +43,7 @@ const laneOf = (target: string, key: string): string => JSON.stringify([target, 
 export class DeadRows {
   readonly #options: DeadRowsOptions
   /** One change of the dead letters at a time. */
-  readonly #mutex = createLocalSemaphore(1)
+  readonly #mutex = new LocalSemaphore(1)
   /** By `laneOf`: the `seq` of the letter that holds the key. */
   readonly #heads = new Map<string, SqlValue>()
   #isLoaded = false

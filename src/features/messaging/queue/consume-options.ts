@@ -10,6 +10,7 @@ import {
   type OptionNames,
   optionNames,
 } from '../../../core/options/option-names.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { type Backoff, requireBackoff } from '../../../core/resilience/backoff.ts'
 
 /** The options that `consume` and `consumeAll` share. */
@@ -159,4 +160,17 @@ export function checkPrefetch(queue: string, options: ConsumeOptions): number {
   throw new InvalidArgumentError(
     `consumer of queue "${queue}" has prefetch and attemptsMax 1; expected at least 2, or a crash makes dead letters of messages that no handler has seen`,
   )
+}
+
+/** @returns a function that names the next consumer as a part of this kind: `mail`, `mail 2` and so on. */
+export function consumerLabels(node: HoldfastNode, kind: string, name: string): () => string {
+  let count = 0
+  return () => {
+    for (;;) {
+      count += 1
+      const label = count === 1 ? name : `${name} ${count}`
+      // The second consumer of "mail" and the first of "mail 2" are not the same.
+      if (node.findPart(kind, label) === undefined) return label
+    }
+  }
 }

@@ -12,7 +12,7 @@ import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage
 import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
-import { type ConsumerConfig, type InFlight, trackInFlight } from './in-flight.ts'
+import { type ConsumerConfig, InFlight } from './in-flight.ts'
 import { requireSupport } from './support.ts'
 
 const openBackoff = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
@@ -29,7 +29,7 @@ export function createConsumer(config: ConsumerConfig): Pausable {
   const { stopping } = lifecycle
   const outageOptions = { task, fields: { queue: name }, responseTimeoutMs, signal: stopping }
   const receiveOutage = trackOutage(node, { ...outageOptions, failedEvent: 'claimFailed' })
-  const subscription = createSubscription(config, stopping, receiveOutage)
+  const subscription = new Subscription(config, stopping, receiveOutage)
   let removeSnapshot = (): void => {}
 
   /** For a store that was busy when the node started. */
@@ -39,17 +39,17 @@ export function createConsumer(config: ConsumerConfig): Pausable {
       openOutage.failed(error, { ...fields, outcome: outcomeOf(error) })
     const retry = { signal: stopping, backoff: openBackoff, stream: 'queue-open', background: true }
     await retryUntilDone(runtime, { ...retry, outage: { ...openOutage, failed } }, async () =>
-      subscription.receive((await queue.open()).store),
+      subscription.start((await queue.open()).store),
     ).catch(() => {}) // it rejects only when the consumer stops
   }
 
   async function drain(drainMs: number, reason: Error): Promise<void> {
     removeSnapshot()
-    const { held } = subscription
-    if (held === undefined) return
+    const { inFlight } = subscription
+    if (inFlight === undefined) return
     const ended = subscription.end()
     await settledWithin(timers, drainMs, ended)
-    held.releaseAll(reason)
+    inFlight.releaseAll(reason)
     await settledWithin(timers, finalSettleMs, ended)
   }
 
@@ -63,22 +63,22 @@ export function createConsumer(config: ConsumerConfig): Pausable {
       requireSupport(name, capabilities, 'deadLetters', 'attemptsMax')
       if (stopping.aborted) return
       removeSnapshot = observer.snapshot(`consumers/${config.label}`, () => {
-        const { held, isPaused } = subscription
-        const slowest = held?.slowest() ?? []
+        const { inFlight, isPaused } = subscription
+        const slowest = inFlight?.slowest() ?? []
         return {
           queue: name,
-          inHand: held?.size() ?? 0,
+          inHand: inFlight?.size() ?? 0,
           concurrency: config.isBatch ? config.inFlightMax : config.callsMax,
           ...(isPaused && { isPaused }),
           ...(slowest.length > 0 && { slowest }),
         }
       })
       const opened = queue.current()
-      if (opened !== undefined) subscription.receive(opened.store)
+      if (opened !== undefined) subscription.start(opened.store)
       else runtime.tasks.spawn(`open queue ${name}`, receiveWhenOpen)
     },
-    pause: subscription.pause,
-    workInFlight: () => subscription.held?.size() ?? 0,
+    pause: (isPaused) => subscription.setPaused(isPaused),
+    workInFlight: () => subscription.inFlight?.size() ?? 0,
     quiesce() {
       subscription.isPaused = true
       return subscription.end()
@@ -87,46 +87,66 @@ export function createConsumer(config: ConsumerConfig): Pausable {
 }
 
 /** A subscription that can be paused. It resumes only after the previous one has drained, so that `concurrency` holds. */
-function createSubscription(config: ConsumerConfig, stopping: AbortSignal, outage: Outage) {
-  const { queue, inFlightMax, ttlMs } = config
-  let store: QueueStore | undefined
-  let messageSource: Inflow | undefined
-  let ending: Promise<void> | undefined
-  const subscription = {
-    held: undefined as InFlight | undefined,
-    isPaused: false,
-    receive(opened = store): void {
-      store = opened
-      if (
-        store === undefined ||
-        messageSource !== undefined ||
-        subscription.isPaused ||
-        stopping.aborted
-      )
-        return
-      let current: Inflow | undefined
-      subscription.held = trackInFlight(config, store.capabilities.delayMaxMs, () => current)
-      const options = { inFlightMax, ttlMs, outage, takeLimit: subscription.held.takeLimit }
-      current = store.receive(queue.name, options, subscription.held)
-      messageSource = current
-    },
-    end(): Promise<void> {
-      ending ??= messageSource?.stop()
-      subscription.held?.releaseWaiting()
-      return ending ?? Promise.resolve()
-    },
-    pause(isPaused: boolean): void {
-      subscription.isPaused = isPaused
-      if (!isPaused) subscription.receive()
-      if (!isPaused || messageSource === undefined || ending !== undefined) return
-      const ended = subscription.end()
-      queue.node.runtime.tasks.spawn(`pause of queue ${queue.name}`, () =>
-        ended.finally(() => {
-          messageSource = ending = undefined
-          subscription.receive()
-        }),
-      )
-    },
+class Subscription {
+  /** Of the current or the last subscription. */
+  inFlight: InFlight | undefined
+  isPaused = false
+  readonly #config: ConsumerConfig
+  readonly #stopping: AbortSignal
+  readonly #outage: Outage
+  #store: QueueStore | undefined
+  /** Set from the subscription until a pause has drained it. */
+  #inflow: Inflow | undefined
+  #ending: Promise<void> | undefined
+
+  constructor(config: ConsumerConfig, stopping: AbortSignal, outage: Outage) {
+    this.#config = config
+    this.#stopping = stopping
+    this.#outage = outage
   }
-  return subscription
+
+  start(store: QueueStore): void {
+    this.#store = store
+    this.#subscribeIfDue()
+  }
+
+  /** Takes no more messages. Resolves when those in flight are settled. */
+  end(): Promise<void> {
+    this.#ending ??= this.#inflow?.stop()
+    this.inFlight?.releaseWaiting()
+    return this.#ending ?? Promise.resolve()
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused
+    if (isPaused) this.#drainForPause()
+    else this.#subscribeIfDue()
+  }
+
+  #drainForPause(): void {
+    if (this.#inflow === undefined || this.#ending !== undefined) return
+    const { node, name } = this.#config.queue
+    const ended = this.end()
+    node.runtime.tasks.spawn(`pause of queue ${name}`, () =>
+      ended.finally(() => {
+        this.#inflow = undefined
+        this.#ending = undefined
+        this.#subscribeIfDue()
+      }),
+    )
+  }
+
+  #subscribeIfDue(): void {
+    const store = this.#store
+    if (store === undefined || this.#inflow !== undefined) return
+    if (this.isPaused || this.#stopping.aborted) return
+    const { queue, inFlightMax, ttlMs } = this.#config
+    // Each subscription settles its own messages, also after the next one has begun.
+    let inflow: Inflow | undefined
+    const inFlight = new InFlight(this.#config, store.capabilities.delayMaxMs, () => inflow)
+    this.inFlight = inFlight
+    const options = { inFlightMax, ttlMs, outage: this.#outage, takeLimit: inFlight.takeLimit }
+    inflow = store.receive(queue.name, options, inFlight)
+    this.#inflow = inflow
+  }
 }

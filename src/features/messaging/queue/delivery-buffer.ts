@@ -23,152 +23,183 @@ export interface DeliveryBufferOptions {
 /** How often the buffer checks for a pause while it holds messages. */
 const pauseCheckMs = 1_000
 
-export interface DeliveryBuffer {
-  push(delivery: Delivery): void
+export class DeliveryBuffer {
+  readonly #options: DeliveryBufferOptions
+  readonly #window: SlidingWindow | undefined
+  #waiting: Delivery[] = []
+  /** How many at the front of `waiting` came by `pushFront`. */
+  #frontCount = 0
+  #runningCalls = 0
+  #pauseCount = 0
+  #isDeferred = false
+  /** Runs while the rate limit allows no start. */
+  #timer: Timer | undefined
+  #pauseCheck: Timer | undefined
+
+  constructor(options: DeliveryBufferOptions) {
+    this.#options = options
+    const { pace } = options
+    this.#window = pace && new SlidingWindow(pace.count, pace.everyMs)
+  }
+
+  push(delivery: Delivery): void {
+    this.#waiting.push(delivery)
+    this.#dispatchSoon()
+  }
+
+  /** How many calls could begin without waiting for another to end. */
+  freeCalls(): number {
+    return this.#options.callsMax - this.#runningCalls
+  }
+
   /**
    * Adds a delivery ahead of the ordinary ones.
    * @returns `false` if `countMax` such deliveries are already buffered.
    */
-  pushFront(delivery: Delivery, countMax: number): boolean
-  /** How many calls could begin without waiting for another to end. */
-  freeCalls(): number
+  pushFront(delivery: Delivery, countMax: number): boolean {
+    if (this.#frontCount >= countMax) return false
+    this.#waiting.splice(this.#frontCount, 0, delivery)
+    this.#frontCount += 1
+    this.#dispatchSoon()
+    return true
+  }
+
   /** Begins no call until this has resolved. */
-  pauseUntil(resumed: Promise<void> | undefined): void
+  pauseUntil(resumed: Promise<void> | undefined): void {
+    this.#pauseCount += 1
+    void Promise.resolve(resumed).then(() => {
+      this.#pauseCount -= 1
+      this.#dispatch()
+    })
+  }
+
   /** Frees the slot of a call that has ended or timed out. */
-  onCallEnded(): void
+  onCallEnded(): void {
+    this.#runningCalls -= 1
+    this.#dispatch()
+  }
+
   /** @returns the delivery, if it was still waiting. */
-  remove(receipt: string): Delivery | undefined
+  remove(receipt: string): Delivery | undefined {
+    const index = this.#waiting.findIndex((delivery) => delivery.receipt === receipt)
+    if (index === -1) return undefined
+    if (index < this.#frontCount) this.#frontCount -= 1
+    return this.#waiting.splice(index, 1)[0]
+  }
+
   /**
    * Stops dispatching.
    * @returns the buffered deliveries.
    */
-  close(): readonly Delivery[]
-}
-
-export function createDeliveryBuffer(options: DeliveryBufferOptions): DeliveryBuffer {
-  const { runtime, sizeMax, callsMax, pace, begin, isQueuePaused, release } = options
-  const { clock, timers } = runtime
-  /** A ring buffer with the start times of the last `count` messages. */
-  const startTimes: number[] = []
-  let oldest = 0
-  let waiting: Delivery[] = []
-  /** How many at the front of `waiting` came by `pushFront`. */
-  let frontCount = 0
-  let calls = 0
-  let pauses = 0
-  let isDeferred = false
-  let timer: Timer | undefined
-  let pauseCheck: Timer | undefined
-
-  /** Returns how many messages the rate limit allows now. If none, it sets a timer to try again. */
-  function allowedStarts(): number {
-    if (pace === undefined) return sizeMax
-    const nowMs = clock.monotonicMs()
-    let free = pace.count - startTimes.length
-    for (
-      let index = oldest;
-      free < sizeMax && free < pace.count;
-      index = (index + 1) % pace.count
-    ) {
-      if (nowMs < (startTimes[index] ?? 0) + pace.everyMs) break
-      free += 1
-    }
-    if (free === 0) {
-      timer ??= timers.schedule((startTimes[oldest] ?? 0) + pace.everyMs - nowMs, () => {
-        timer = undefined
-        dispatch()
-      })
-    }
-    return free
+  close(): readonly Delivery[] {
+    this.#timer?.cancel()
+    this.#pauseCheck?.cancel()
+    return this.#removeAll()
   }
 
-  function recordStarts(count: number): void {
-    if (pace === undefined) return
+  /** Returns how many messages may start now. If none, it sets a timer to try again. */
+  #allowedStarts(): number {
+    const { sizeMax } = this.#options
+    const { clock, timers } = this.#options.runtime
+    if (this.#window === undefined) return sizeMax
     const nowMs = clock.monotonicMs()
-    for (let left = count; left > 0; left--) {
-      if (startTimes.length < pace.count) startTimes.push(nowMs)
-      else {
-        startTimes[oldest] = nowMs
-        oldest = (oldest + 1) % pace.count
-      }
-    }
+    const free = this.#window.freeStarts(nowMs, sizeMax)
+    if (free > 0) return free
+    this.#timer ??= timers.schedule(this.#window.nextStartMs() - nowMs, () => {
+      this.#timer = undefined
+      this.#dispatch()
+    })
+    return 0
   }
 
-  function dispatch(): void {
-    while (waiting.length > 0 && calls < callsMax && pauses === 0) {
-      const size = Math.min(sizeMax, allowedStarts())
+  #dispatch(): void {
+    const { callsMax, begin } = this.#options
+    while (this.#waiting.length > 0 && this.#runningCalls < callsMax && this.#pauseCount === 0) {
+      const size = this.#allowedStarts()
       if (size === 0) return
-      const batch = waiting.splice(0, size)
-      frontCount = Math.max(0, frontCount - batch.length)
-      recordStarts(batch.length)
-      calls += 1
+      const batch = this.#waiting.splice(0, size)
+      this.#frontCount = Math.max(0, this.#frontCount - batch.length)
+      this.#window?.recordStarts(this.#options.runtime.clock.monotonicMs(), batch.length)
+      this.#runningCalls += 1
       begin(batch)
     }
   }
 
   /** Deferred, so that the deliveries of one response form one batch. */
-  function dispatchSoon(): void {
-    if (isDeferred) return
-    isDeferred = true
-    timers.defer(() => {
-      isDeferred = false
-      dispatch()
-      watchPause()
+  #dispatchSoon(): void {
+    if (this.#isDeferred) return
+    this.#isDeferred = true
+    this.#options.runtime.timers.defer(() => {
+      this.#isDeferred = false
+      this.#dispatch()
+      this.#watchPause()
     })
   }
 
   /** A pause stops only the engine's deliveries, so buffered messages must be released. */
-  function watchPause(): void {
-    if (isQueuePaused === undefined || pauseCheck !== undefined || waiting.length === 0) return
+  #watchPause(): void {
+    const { isQueuePaused, release } = this.#options
+    if (isQueuePaused === undefined || this.#pauseCheck !== undefined || this.#waiting.length === 0)
+      return
     const check = async (): Promise<void> => {
       // The consumer's own requests report an engine that fails.
-      const isPaused = waiting.length > 0 && (await isQueuePaused().catch(() => false))
-      pauseCheck = undefined
-      if (isPaused) for (const delivery of removeAll()) release(delivery)
-      watchPause()
+      const isPaused = this.#waiting.length > 0 && (await isQueuePaused().catch(() => false))
+      this.#pauseCheck = undefined
+      if (isPaused) for (const delivery of this.#removeAll()) release(delivery)
+      this.#watchPause()
     }
-    pauseCheck = timers.schedule(pauseCheckMs, () => void check(), { background: true })
+    this.#pauseCheck = this.#options.runtime.timers.schedule(pauseCheckMs, () => void check(), {
+      background: true,
+    })
   }
 
-  function removeAll(): readonly Delivery[] {
-    const removed = waiting
-    waiting = []
-    frontCount = 0
+  #removeAll(): readonly Delivery[] {
+    const removed = this.#waiting
+    this.#waiting = []
+    this.#frontCount = 0
     return removed
   }
+}
 
-  return {
-    push(delivery) {
-      waiting.push(delivery)
-      dispatchSoon()
-    },
-    freeCalls: () => callsMax - calls,
-    pushFront(delivery, countMax) {
-      if (frontCount >= countMax) return false
-      waiting.splice(frontCount++, 0, delivery)
-      dispatchSoon()
-      return true
-    },
-    pauseUntil(resumed) {
-      pauses += 1
-      void Promise.resolve(resumed).then(() => {
-        pauses -= 1
-        dispatch()
-      })
-    },
-    onCallEnded() {
-      calls -= 1
-      dispatch()
-    },
-    remove(receipt) {
-      const index = waiting.findIndex((delivery) => delivery.receipt === receipt)
-      if (index >= 0 && index < frontCount) frontCount -= 1
-      return index < 0 ? undefined : waiting.splice(index, 1)[0]
-    },
-    close() {
-      timer?.cancel()
-      pauseCheck?.cancel()
-      return removeAll()
-    },
+/** Allows at most `count` starts in any span of `everyMs`. */
+class SlidingWindow {
+  readonly #count: number
+  readonly #everyMs: number
+  /** A ring buffer with the times of the last `count` starts. */
+  readonly #startTimes: number[] = []
+  #oldest = 0
+
+  constructor(count: number, everyMs: number) {
+    this.#count = count
+    this.#everyMs = everyMs
+  }
+
+  /** How many of `wanted` may start now. */
+  freeStarts(nowMs: number, wanted: number): number {
+    const unused = this.#count - this.#startTimes.length
+    const limit = Math.min(wanted, this.#count)
+    let expired = 0
+    while (unused + expired < limit && this.#expiryMsOf(expired) <= nowMs) expired += 1
+    return Math.min(limit, unused + expired)
+  }
+
+  /** When a full window allows the next start. */
+  nextStartMs(): number {
+    return this.#expiryMsOf(0)
+  }
+
+  recordStarts(nowMs: number, starts: number): void {
+    for (let left = starts; left > 0; left--) {
+      if (this.#startTimes.length < this.#count) this.#startTimes.push(nowMs)
+      else {
+        this.#startTimes[this.#oldest] = nowMs
+        this.#oldest = (this.#oldest + 1) % this.#count
+      }
+    }
+  }
+
+  /** @param age 0 for the oldest start. */
+  #expiryMsOf(age: number): number {
+    return (this.#startTimes[(this.#oldest + age) % this.#count] ?? 0) + this.#everyMs
   }
 }

@@ -19,6 +19,10 @@ export class HandlerCall {
     this.deliveries = deliveries
   }
 
+  get hasStarted(): boolean {
+    return this.deadline !== undefined
+  }
+
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()

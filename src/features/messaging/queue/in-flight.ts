@@ -2,25 +2,25 @@
  * Tracks a consumer's messages in flight: passes each to the handler, and settles it according to the result. One shared timer
  * enforces `holdMaxMs`.
  */
+
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { LeaseLostError } from '../../../core/errors/errors.ts'
-import type {
-  Delivery,
-  Inflow,
-  Receiver,
-  Settlement,
-  TakeLimit,
-} from '../../../core/ports/queue-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { Delivery, Inflow, Receiver, Settlement } from '../../../core/ports/queue-store.ts'
 import { openReadAhead } from '../../../core/primitives/calls/read-ahead.ts'
 import { withJitterMs } from '../../../core/runtime/backoff.ts'
 import type { Clock } from '../../../core/runtime/clock.ts'
 import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
-import { createDeadline, createDeadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
+import {
+  createDeadline,
+  createDeadlines,
+  type Deadlines,
+} from '../../../core/runtime/lifecycle/deadlines.ts'
 import { getHandlerScheduler } from '../../../core/runtime/lifecycle/handler-scheduler.ts'
 import { dueHeader } from '../composed/internal-headers.ts'
 import type { LocalSemaphore } from '../topic/local-semaphore.ts'
 import type { ResolvedConsumerOptions } from './consume-options.ts'
-import { createDeliveryBuffer, type DeliveryBuffer } from './delivery-buffer.ts'
+import { DeliveryBuffer } from './delivery-buffer.ts'
 import {
   attemptsExhaustedError,
   handleFailure,
@@ -30,10 +30,10 @@ import {
 } from './failure.ts'
 import type { CallResult, Failure, HandlerInvoker } from './handler.ts'
 import { HandlerCall } from './handler-call.ts'
-import { guardLastAttempts } from './last-attempts.ts'
+import { LastAttemptGuard } from './last-attempts.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import { type Payloads, unreadableEventName } from './payloads.ts'
-import { createPrefetchLimit } from './prefetch-limit.ts'
+import { PrefetchLimit } from './prefetch-limit.ts'
 
 export interface ConsumerConfig extends ResolvedConsumerOptions, RetryPolicy {
   readonly queue: LazyQueue
@@ -51,205 +51,242 @@ export interface ConsumerConfig extends ResolvedConsumerOptions, RetryPolicy {
   readonly isBatch: boolean
 }
 
-export interface InFlight extends Receiver {
-  /** Absent if the consumer takes only what its handlers start at once. */
-  readonly takeLimit: TakeLimit | undefined
-  size(): number
-  /** The five messages whose handlers have run longest, if for more than a second. */
-  slowest(): readonly { readonly id: string; readonly runningMs: number }[]
-  /** Releases the messages whose handler has not started. */
-  releaseWaiting(): void
-  /** Releases all messages, and aborts their handlers. */
-  releaseAll(reason: Error): void
+interface SlowMessage {
+  readonly id: string
+  readonly runningMs: number
 }
 
 const done: Settlement = { outcome: 'done' }
 const retryNow: Settlement = { outcome: 'retry', delayMs: 0 }
 const release: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
+/** Its own object, because the loss of a message that no handler has seen is not reported. */
 const notStarted: Settlement = { ...release }
 /** A message that this process cannot read is left to others for half of its age, within these bounds. */
 const unreadableDelayMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
-/** @param messageSource must return the subscription from the first delivery on. */
-export function trackInFlight(
-  config: ConsumerConfig,
-  delayMaxMs: number,
-  messageSource: () => Inflow | undefined,
-): InFlight {
-  const { queue, work, payloads, slots, holdMaxMs } = config
-  const { name, node } = queue
-  const { runtime, observer } = node
-  const { clock } = runtime
-  const labels = { queue: name }
+export class InFlight implements Receiver {
+  /** Absent if the consumer takes only what its handlers start at once. */
+  readonly takeLimit: PrefetchLimit | undefined
+  readonly #config: ConsumerConfig
+  readonly #node: HoldfastNode
+  readonly #delayMaxMs: number
+  readonly #messageSource: () => Inflow | undefined
+  readonly #labels: { readonly queue: string }
   /** By receipt, including calls that are scheduled but have not started. */
-  const calls = new Map<string, HandlerCall>()
-  const timeouts = createDeadlines(clock, runtime.timers)
-  const schedule = getHandlerScheduler(runtime)
-  const buffer = createBufferIfNeeded(config, begin, (delivery) => settle(delivery, notStarted))
-  const attemptsMaxOf = ({ message }: Delivery): number => retriesOf(config, message).attemptsMax
-  const isPrefetching = !config.isBatch && config.inFlightMax > config.callsMax
-  const takeLimit =
-    config.inFlightMax > config.callsMax
-      ? createPrefetchLimit(openReadAhead(runtime), config.callsMax)
+  readonly #calls = new Map<string, HandlerCall>()
+  readonly #timeouts: Deadlines
+  readonly #schedule: (start: () => void) => void
+  readonly #buffer: DeliveryBuffer | undefined
+  /** Only for a consumer that prefetches. */
+  readonly #lastAttempts: LastAttemptGuard | undefined
+
+  /** @param messageSource must return the subscription from the first delivery on. */
+  constructor(config: ConsumerConfig, delayMaxMs: number, messageSource: () => Inflow | undefined) {
+    this.#config = config
+    this.#delayMaxMs = delayMaxMs
+    this.#messageSource = messageSource
+    const { name, node } = config.queue
+    const { runtime } = node
+    this.#node = node
+    this.#labels = { queue: name }
+    this.#timeouts = createDeadlines(runtime.clock, runtime.timers)
+    this.#schedule = getHandlerScheduler(runtime)
+    this.#buffer = createBufferIfNeeded(
+      config,
+      (deliveries) => this.#begin(deliveries),
+      (delivery) => this.#settle(delivery, notStarted),
+    )
+    const takesAhead = config.inFlightMax > config.callsMax
+    this.takeLimit = takesAhead
+      ? new PrefetchLimit(openReadAhead(runtime), config.callsMax)
       : undefined
-  const take =
-    buffer && isPrefetching
-      ? guardLastAttempts({
-          ...config,
-          runtime,
-          attemptsMaxOf,
-          delayMaxMs,
-          buffer,
-          messageSource,
-          settle,
-        })
-      : buffer?.push
+    const buffer = this.#buffer
+    if (buffer === undefined || !takesAhead || config.isBatch) return
+    this.#lastAttempts = new LastAttemptGuard({
+      ...config,
+      runtime,
+      delayMaxMs,
+      buffer,
+      messageSource,
+      settle: (delivery, settlement) => this.#settle(delivery, settlement),
+    })
+  }
+
+  size(): number {
+    return this.#calls.size
+  }
+
+  /** The five messages whose handlers have run longest, if for more than a second. */
+  slowest(): readonly SlowMessage[] {
+    const { clock } = this.#node.runtime
+    return findSlowest(this.#calls.values(), clock.monotonicMs() + this.#config.holdMaxMs)
+  }
+
+  // The methods of `Receiver` are bound, because a driver may pass them on.
+  readonly delivered = (delivery: Delivery): void => {
+    const { message, attempt } = delivery
+    this.takeLimit?.onDelivered(message)
+    const { attemptsMax } = retriesOf(this.#config, message)
+    const delayMs = Math.min(this.#delayMaxMs, remainingDelayMs(delivery, this.#node.runtime.clock))
+    if (delayMs > 0) this.#settle(delivery, { outcome: 'retry', delayMs, counts: false })
+    else if (!this.#config.payloads.canDecode(message)) this.#releaseUnreadable(delivery)
+    else if (attempt > attemptsMax)
+      this.#fail(delivery, attemptsExhaustedError(attempt - 1, attemptsMax))
+    else this.#accept(delivery, attemptsMax)
+  }
+
+  /** A lost message stays in flight until its handler ends. The store then decides whether the settlement counts. */
+  readonly lost = (receipt: string): void => {
+    const { name } = this.#config.queue
+    const buffered = this.#buffer?.remove(receipt)
+    const call = this.#calls.get(receipt)
+    const delivery = buffered ?? call?.deliveries.find((other) => other.receipt === receipt)
+    if (delivery === undefined) return // its whole batch was released after an earlier loss
+    const { id } = delivery.message
+    const reason = new LeaseLostError(
+      `lost the lease on message "${id}" of queue "${name}": the consumer missed its heartbeat or lost its connection`,
+    )
+    this.#node.observer.event('deliveryLost', {
+      queue: name,
+      id,
+      error: reason.message,
+    })
+    if (buffered !== undefined) this.#settle(buffered, notStarted)
+    else if (call?.hasStarted) call.abort(reason)
+    else if (call !== undefined) this.#releaseUnstarted(call)
+  }
+
+  /** Releases the messages whose handler has not started. */
+  releaseWaiting(): void {
+    for (const delivery of this.#buffer?.close() ?? []) this.#settle(delivery, notStarted)
+    for (const call of new Set(this.#calls.values()))
+      if (!call.hasStarted) this.#releaseUnstarted(call)
+  }
+
+  /** Releases all messages, and aborts their handlers. */
+  releaseAll(reason: Error): void {
+    for (const call of new Set(this.#calls.values())) {
+      this.#end(call)
+      for (const delivery of call.deliveries) this.#settle(delivery, release)
+      call.abort(reason)
+    }
+  }
+
+  #accept(delivery: Delivery, attemptsMax: number): void {
+    const { attempt, publishedAtMs } = delivery
+    if (attempt === 1) {
+      const waitedMs = Math.max(0, this.#node.runtime.clock.wallMs() - publishedAtMs)
+      this.#node.observer.measure('queueWaitedMs', waitedMs, this.#labels)
+    }
+    if (this.#lastAttempts !== undefined) this.#lastAttempts.push(delivery, attempt === attemptsMax)
+    else if (this.#buffer !== undefined) this.#buffer.push(delivery)
+    else this.#begin([delivery])
+  }
 
   /** Resolves when the store has answered. Never rejects. */
-  function settle(delivery: Delivery, settlement: Settlement): Promise<void> | undefined {
+  #settle(delivery: Delivery, settlement: Settlement): Promise<void> | undefined {
     const { receipt, message } = delivery
-    calls.delete(receipt)
-    takeLimit?.onSettled(message)
-    return messageSource()
+    this.#calls.delete(receipt)
+    this.takeLimit?.onSettled(message)
+    return this.#messageSource()
       ?.settle(receipt, settlement)
       .then(
-        (result) => {
-          if (result === 'lost') {
-            if (settlement !== notStarted)
-              observer.event('settlementLost', { queue: name, id: message.id })
-          } else if (settlement.outcome === 'dead') {
-            node.emit('messageDeadLettered', {
-              queue: name,
-              id: message.id,
-              reason: settlement.reason,
-            })
-          }
-        },
+        (result) => this.#reportSettlement(message.id, settlement, result),
         (error: unknown) => {
-          observer.event('settlementFailed', { queue: name, id: message.id, ...errorFields(error) })
+          this.#node.observer.event('settlementFailed', {
+            queue: this.#config.queue.name,
+            id: message.id,
+            ...errorFields(error),
+          })
         },
       )
   }
 
-  function fail(delivery: Delivery, error: unknown): void {
-    const settlement = handleFailure(config, delivery, error)
-    const isTooLong = settlement.outcome === 'retry' && settlement.delayMs > delayMaxMs
-    settle(delivery, isTooLong ? { ...settlement, delayMs: delayMaxMs } : settlement)
+  #reportSettlement(id: string, settlement: Settlement, result: 'settled' | 'lost'): void {
+    const { name, node } = this.#config.queue
+    if (result === 'lost' && settlement !== notStarted)
+      node.observer.event('settlementLost', { queue: name, id })
+    if (result === 'settled' && settlement.outcome === 'dead')
+      node.emit('messageDeadLettered', { queue: name, id, reason: settlement.reason })
+  }
+
+  #fail(delivery: Delivery, error: unknown): void {
+    const settlement = handleFailure(this.#config, delivery, error)
+    const isTooLong = settlement.outcome === 'retry' && settlement.delayMs > this.#delayMaxMs
+    this.#settle(delivery, isTooLong ? { ...settlement, delayMs: this.#delayMaxMs } : settlement)
   }
 
   /** The delay grows with the message's age, because these attempts are not counted. */
-  function releaseUnreadable(delivery: Delivery): void {
-    const ageMs = clock.wallMs() - delivery.publishedAtMs
+  #releaseUnreadable(delivery: Delivery): void {
+    const { runtime, observer } = this.#node
+    const ageMs = runtime.clock.wallMs() - delivery.publishedAtMs
     const targetMs = Math.min(
       unreadableDelayMs.max,
       Math.max(unreadableDelayMs.min, ageMs * unreadableDelayMs.share),
     )
     const retryMs = Math.round(withJitterMs(targetMs, 0.2, runtime.random, 'queue-unknown'))
     const { id } = delivery.message
-    observer.event(unreadableEventName(payloads, delivery.message), { queue: name, id, retryMs })
-    const delayMs = Math.min(delayMaxMs, retryMs)
-    settle(delivery, { outcome: 'retry', delayMs, counts: false, isForOthers: true })
+    observer.event(unreadableEventName(this.#config.payloads, delivery.message), {
+      queue: this.#config.queue.name,
+      id,
+      retryMs,
+    })
+    const delayMs = Math.min(this.#delayMaxMs, retryMs)
+    this.#settle(delivery, { outcome: 'retry', delayMs, counts: false, isForOthers: true })
   }
 
-  function begin(deliveries: readonly Delivery[]): void {
+  #begin(deliveries: readonly Delivery[]): void {
+    const { slots } = this.#config
     const call = new HandlerCall(deliveries)
-    for (const { receipt } of deliveries) calls.set(receipt, call)
+    for (const { receipt } of deliveries) this.#calls.set(receipt, call)
     const startUnlessEnded = (): void => {
       if (call.hasEnded) slots?.release()
-      else start(call)
+      else this.#start(call)
     }
-    if (slots === undefined) schedule(startUnlessEnded)
-    else void slots.acquire().then(() => schedule(startUnlessEnded))
+    if (slots === undefined) this.#schedule(startUnlessEnded)
+    else void slots.acquire().then(() => this.#schedule(startUnlessEnded))
   }
 
-  function start(call: HandlerCall): void {
-    call.deadline = createDeadline(clock.monotonicMs() + holdMaxMs, () => {
+  #start(call: HandlerCall): void {
+    const { holdMaxMs, work } = this.#config
+    call.deadline = createDeadline(this.#node.runtime.clock.monotonicMs() + holdMaxMs, () => {
       const error = handlerTimeoutError(holdMaxMs)
-      finish(call, { error })
+      this.#finish(call, { error })
       call.abort(error)
     })
-    timeouts.add(call.deadline)
+    this.#timeouts.add(call.deadline)
     void work(call).then((result) => {
-      if (!call.hasEnded) finish(call, result)
+      if (!call.hasEnded) this.#finish(call, result)
     })
   }
 
-  function end(call: HandlerCall): void {
+  #end(call: HandlerCall): void {
     call.hasEnded = true
     if (call.deadline === undefined) return
-    timeouts.remove(call.deadline)
-    slots?.release()
+    this.#timeouts.remove(call.deadline)
+    this.#config.slots?.release()
   }
 
   /** The attempt does not count. */
-  function releaseUnstarted(call: HandlerCall): void {
-    end(call)
-    for (const delivery of call.deliveries) settle(delivery, notStarted)
-    buffer?.onCallEnded()
+  #releaseUnstarted(call: HandlerCall): void {
+    this.#end(call)
+    for (const delivery of call.deliveries) this.#settle(delivery, notStarted)
+    this.#buffer?.onCallEnded()
   }
 
-  function finish(call: HandlerCall, result: CallResult): void {
-    end(call)
+  #finish(call: HandlerCall, result: CallResult): void {
+    this.#end(call)
     let index = 0
     for (const delivery of call.deliveries) {
-      const failure = isList(result) ? result[index++] : result
+      const failure = isList(result) ? result[index] : result
+      index += 1
       if (failure === undefined) {
-        observer.count('queueHandled', labels)
-        settle(delivery, done)
-      } else if (call.isAbortReason(failure.error)) settle(delivery, retryNow)
-      else fail(delivery, failure.error)
+        this.#node.observer.count('queueHandled', this.#labels)
+        this.#settle(delivery, done)
+      } else if (call.isAbortReason(failure.error)) this.#settle(delivery, retryNow)
+      else this.#fail(delivery, failure.error)
     }
-    buffer?.onCallEnded()
-  }
-
-  return {
-    takeLimit,
-    size: () => calls.size,
-    slowest: () => findSlowest(calls.values(), clock.monotonicMs() + holdMaxMs),
-    delivered(delivery) {
-      const { message, attempt, publishedAtMs } = delivery
-      takeLimit?.onDelivered(message)
-      const attemptsMax = attemptsMaxOf(delivery)
-      const delayMs = Math.min(delayMaxMs, remainingDelayMs(delivery, clock))
-      if (delayMs > 0) settle(delivery, { outcome: 'retry', delayMs, counts: false })
-      else if (!payloads.canDecode(message)) releaseUnreadable(delivery)
-      else if (attempt > attemptsMax)
-        fail(delivery, attemptsExhaustedError(attempt - 1, attemptsMax))
-      else {
-        if (attempt === 1) {
-          observer.measure('queueWaitedMs', Math.max(0, clock.wallMs() - publishedAtMs), labels)
-        }
-        if (take === undefined) begin([delivery])
-        else take(delivery)
-      }
-    },
-    /** A lost message stays in flight until its handler ends. The store then decides whether the settlement counts. */
-    lost(receipt) {
-      const buffered = buffer?.remove(receipt)
-      const call = calls.get(receipt)
-      const delivery = buffered ?? call?.deliveries.find((other) => other.receipt === receipt)
-      const id = delivery?.message.id
-      const reason = new LeaseLostError(
-        `lost the lease on message "${id}" of queue "${name}": the consumer missed its heartbeat or lost its connection`,
-      )
-      if (delivery === undefined) return // its whole batch was released after an earlier loss
-      observer.event('deliveryLost', { queue: name, id, error: reason.message })
-      if (buffered !== undefined) settle(buffered, notStarted)
-      else if (call?.deadline !== undefined) call.abort(reason)
-      else if (call !== undefined) releaseUnstarted(call)
-    },
-    releaseWaiting() {
-      for (const delivery of buffer?.close() ?? []) settle(delivery, notStarted)
-      for (const call of new Set(calls.values()))
-        if (call.deadline === undefined) releaseUnstarted(call)
-    },
-    releaseAll(reason) {
-      for (const call of new Set(calls.values())) {
-        end(call)
-        for (const delivery of call.deliveries) settle(delivery, release)
-        call.abort(reason)
-      }
-    },
+    this.#buffer?.onCallEnded()
   }
 }
 
@@ -275,17 +312,14 @@ function createBufferIfNeeded(
   const { runtime } = queue.node
   const admin = queue.current()?.store.admin
   const isQueuePaused = admin && (() => admin.isPaused(queue.name))
-  return createDeliveryBuffer({ runtime, sizeMax, callsMax, pace, begin, isQueuePaused, release })
+  return new DeliveryBuffer({ runtime, sizeMax, callsMax, pace, begin, isQueuePaused, release })
 }
 
 const isList = (result: CallResult): result is readonly (Failure | undefined)[] =>
   Array.isArray(result)
 
 /** @param deadlineMs the deadline of a call that starts now. */
-function findSlowest(
-  calls: Iterable<HandlerCall>,
-  deadlineMs: number,
-): ReturnType<InFlight['slowest']> {
+function findSlowest(calls: Iterable<HandlerCall>, deadlineMs: number): readonly SlowMessage[] {
   return [...new Set(calls)]
     .flatMap(({ deliveries, deadline }) => {
       const runningMs = Math.round(deadlineMs - (deadline?.atMs ?? deadlineMs))

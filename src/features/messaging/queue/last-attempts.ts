@@ -9,7 +9,6 @@ import type { DeliveryBuffer } from './delivery-buffer.ts'
 
 export interface LastAttemptOptions {
   readonly runtime: Runtime
-  attemptsMaxOf(delivery: Delivery): number
   readonly callsMax: number
   readonly inFlightMax: number
   readonly delayMaxMs: number
@@ -22,47 +21,60 @@ export interface LastAttemptOptions {
 /** The redelivery delay of a last attempt if the consumer cannot stop prefetching. */
 const releaseDelayMs = 1_000
 
-/** @returns a function that buffers or releases each delivery. */
-export function guardLastAttempts(options: LastAttemptOptions): (delivery: Delivery) => void {
-  const { runtime, attemptsMaxOf, callsMax, inFlightMax, delayMaxMs, buffer } = options
-  let isLimited = false
-  let releasing = 0
+export class LastAttemptGuard {
+  readonly #options: LastAttemptOptions
+  /** The consumer has stopped prefetching. */
+  #isLimited = false
+  /** Releases that the store has yet to confirm. */
+  #releasing = 0
+
+  constructor(options: LastAttemptOptions) {
+    this.#options = options
+  }
+
+  /** Buffers or releases a delivery. */
+  push(delivery: Delivery, isLastAttempt: boolean): void {
+    const { inFlightMax, buffer } = this.#options
+    if (isLastAttempt) {
+      this.#onLastAttempt(delivery)
+      return
+    }
+    if (this.#isLimited && this.#releasing === 0) {
+      // The last attempts that were ahead of this message have left the queue.
+      this.#isLimited = false
+      this.#options.messageSource()?.limit?.(inFlightMax)
+    }
+    buffer.push(delivery)
+  }
 
   /** No handler starts before the store has the message again, because that handler could kill the process. */
-  function release(delivery: Delivery, delayMs: number): void {
-    releasing += 1
-    const settled = options.settle(delivery, { outcome: 'retry', delayMs, counts: false })
-    buffer.pauseUntil(
+  #release(delivery: Delivery, delayMs: number): void {
+    this.#releasing += 1
+    const settled = this.#options.settle(delivery, { outcome: 'retry', delayMs, counts: false })
+    this.#options.buffer.pauseUntil(
       Promise.resolve(settled).then(() => {
-        releasing -= 1
+        this.#releasing -= 1
       }),
     )
   }
 
-  function onLastAttempt(delivery: Delivery): void {
-    const messageSource = options.messageSource()
+  #onLastAttempt(delivery: Delivery): void {
+    const { callsMax, buffer, runtime, delayMaxMs } = this.#options
+    const messageSource = this.#options.messageSource()
+    // A broker keeps this consumer full, so no handler is ever free during a backlog: one waits for each handler.
+    const waitingMax = messageSource?.limit === undefined ? callsMax : buffer.freeCalls()
+    const isBuffered = buffer.pushFront(delivery, waitingMax)
+    if (isBuffered) return
     if (messageSource?.limit === undefined) {
-      // A broker keeps this consumer full, so no handler is ever free during a backlog: one waits for each handler.
-      if (buffer.pushFront(delivery, callsMax)) return
       const delayMs = Math.round(
         withJitterMs(releaseDelayMs, 0.5, runtime.random, 'queue-prefetch'),
       )
-      release(delivery, Math.min(delayMaxMs, delayMs))
-    } else if (!buffer.pushFront(delivery, buffer.freeCalls())) {
-      // It keeps its place at the front of the queue, and is delivered again when a handler is free.
-      isLimited = true
-      messageSource.limit(callsMax)
-      release(delivery, 0)
+      this.#release(delivery, Math.min(delayMaxMs, delayMs))
+      return
     }
-  }
-
-  return (delivery) => {
-    if (delivery.attempt === attemptsMaxOf(delivery)) return onLastAttempt(delivery)
-    if (isLimited && releasing === 0) {
-      // The last attempts that were ahead of this message have left the queue.
-      isLimited = false
-      options.messageSource()?.limit?.(inFlightMax)
-    }
-    buffer.push(delivery)
+    // It keeps its place at the front of the queue, and is delivered again when a handler is free.
+    this.#isLimited = true
+    messageSource.limit(callsMax)
+    this.#release(delivery, 0)
   }
 }

@@ -172,19 +172,15 @@ export function buildHeaders(
 ): QueueMessage['headers'] {
   const isPlain = form === '1' && contentType === undefined
   if (isPlain && userHeaders === undefined && traceparent === undefined) return undefined
-  const headers = {
-    ...(contentType !== undefined && { 'content-type': contentType }),
-    ...userHeaders,
-  }
-  return {
-    ...headers,
-    // The consumer's span continues this trace, however much later it starts.
-    ...(traceparent === undefined ? {} : { traceparent }),
-    ...(tracestate !== undefined && fitsHeaderLimits({ ...headers, tracestate })
-      ? { tracestate }
-      : {}),
-    ...(form === '1' ? {} : { [versionHeader]: form }),
-  }
+  const own =
+    contentType === undefined ? userHeaders : { 'content-type': contentType, ...userHeaders }
+  const headers: Record<string, string> = { ...own }
+  // The consumer's span continues this trace, however much later it starts.
+  if (traceparent !== undefined) headers.traceparent = traceparent
+  if (tracestate !== undefined && fitsHeaderLimits({ ...own, tracestate }))
+    headers.tracestate = tracestate
+  if (form !== '1') headers[versionHeader] = form
+  return headers
 }
 
 function fitsHeaderLimits(headers: Readonly<Record<string, string>>): boolean {

@@ -35,6 +35,7 @@ import {
   checkPrefetch,
   consumeAllNames,
   consumeNames,
+  consumerLabels,
   resolveConsumerOptions,
 } from './consume-options.ts'
 import { createConsumer } from './consumer.ts'
@@ -228,7 +229,7 @@ function createQueue<Payload>(
   })
   const payloads = createPayloads(`queue "${name}"`, options)
   const { send, sendAll } = createSender<Payload>(lazy, payloads, writes, lifecycle.signal)
-  let consumers = 0
+  const nextLabel = consumerLabels(node, 'consumer', name)
 
   function consume(
     handler: unknown,
@@ -237,10 +238,7 @@ function createQueue<Payload>(
   ): Running {
     const resolved = resolveConsumerOptions(name, handler, consumerOptions)
     addConsumedQueue(lazy)
-    let label: string
-    // The second consumer of "mail" and the first of "mail 2" are not the same.
-    do label = ++consumers === 1 || node.singleton ? name : `${name} ${consumers}`
-    while (!node.singleton && node.findPart('consumer', label) !== undefined)
+    const label = node.singleton ? name : nextLabel()
     const holdsKey: ConsumerConfig['holdsKey'] = ({ key }) =>
       key !== undefined && options.followers !== 'continue'
     return node.part('consumer', label, {}, () =>

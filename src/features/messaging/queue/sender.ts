@@ -194,7 +194,8 @@ export function createSender<Payload>(
       }
       const ids = list.map(({ id }) => id ?? messageId(runtime))
       const checked = encodeAll(payloads, list)
-      const listed = checked instanceof Promise || isPaged(checked) ? list.map(copyOptions) : list
+      const isReadLater = checked instanceof Promise || isPaged(checked)
+      const listed = isReadLater ? list.map(copyOptions) : list
       const attributes = messageAttributes('send', name, list.length)
       await observer.span(spanName, { kind: 'producer', attributes }, async (span) => {
         const turns = createPageTurns()
@@ -205,12 +206,8 @@ export function createSender<Payload>(
             checked instanceof Promise
               ? checked.then((bodies) => bodies[index] as Body)
               : turns.next(checked[index] as Body)
-          return store(
-            body instanceof Promise ? body.then(build) : build(body),
-            item.id,
-            options,
-            turns,
-          )
+          const toSend = body instanceof Promise ? body.then(build) : build(body)
+          return store(toSend, item.id, options, turns)
         })
         const results = await Promise.allSettled(stored)
         const failed = results.flatMap((result, index) =>
@@ -250,8 +247,10 @@ function createPublisher(
 
   return (message) => {
     const opened = queue.current()
-    const isReady = opened?.supportsAll && tail === undefined && !(message instanceof Promise)
-    if (!isReady || opened.store.isExisting?.(name)) return publishInOrder(message)
+    if (opened === undefined || tail !== undefined || message instanceof Promise)
+      return publishInOrder(message)
+    const needsChecks = !opened.supportsAll || opened.store.isExisting?.(name)
+    if (needsChecks) return publishInOrder(message)
     return opened.store.publish(name, message)
   }
 }

@@ -9,59 +9,66 @@ import { handlerTimeoutError } from '../queue/failure.ts'
 import type { CallResult } from '../queue/handler.ts'
 import type { HandlerCall } from '../queue/handler-call.ts'
 
-export interface AttemptGuard {
-  /**
-   * @param work must not reject.
-   * @returns its result, or the error that ended the wait.
-   */
-  wait(call: HandlerCall, work: Promise<CallResult>): Promise<CallResult>
-  end(): void
-}
-
 interface RunningAttempt {
   readonly call: HandlerCall
   readonly endMs: number
   resolve(result: CallResult): void
 }
 
-export function createAttemptGuard(
-  { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
-  holdMaxMs: number,
-  lost: AbortSignal,
-): AttemptGuard {
-  let current: RunningAttempt | undefined
-  let timer: Timer | undefined
+export class AttemptGuard {
+  readonly #runtime: Pick<Runtime, 'clock' | 'timers'>
+  readonly #holdMaxMs: number
+  readonly #lost: AbortSignal
+  #current: RunningAttempt | undefined
+  #timer: Timer | undefined
 
-  function abandon(error: Error): void {
-    current?.call.abort(error)
-    current?.resolve({ error })
-    current = undefined
+  constructor(runtime: Pick<Runtime, 'clock' | 'timers'>, holdMaxMs: number, lost: AbortSignal) {
+    this.#runtime = runtime
+    this.#holdMaxMs = holdMaxMs
+    this.#lost = lost
+    lost.addEventListener('abort', this.#onLost, { once: true })
   }
-  function checkTimeout(): void {
-    timer = undefined
-    if (current === undefined) return
-    const remainingMs = current.endMs - clock.monotonicMs()
-    if (remainingMs > 0) timer = timers.schedule(remainingMs, checkTimeout, { background: true })
-    else abandon(handlerTimeoutError(holdMaxMs))
-  }
-  const onLost = (): void => abandon(lost.reason)
-  lost.addEventListener('abort', onLost, { once: true })
 
-  return {
-    wait: (call, work) =>
-      new Promise((resolve) => {
-        const attempt = { call, endMs: clock.monotonicMs() + holdMaxMs, resolve }
-        current = attempt
-        timer ??= timers.schedule(holdMaxMs, checkTimeout, { background: true })
-        void work.then((result) => {
-          if (current === attempt) current = undefined
-          resolve(result)
-        })
-        if (lost.aborted) onLost()
-      }),
-    end() {
-      timer?.cancel()
-      lost.removeEventListener('abort', onLost)
-    },
+  /**
+   * @param work must not reject.
+   * @returns its result, or the error that ended the wait.
+   */
+  wait(call: HandlerCall, work: Promise<CallResult>): Promise<CallResult> {
+    const { clock, timers } = this.#runtime
+    return new Promise((resolve) => {
+      const attempt = { call, endMs: clock.monotonicMs() + this.#holdMaxMs, resolve }
+      this.#current = attempt
+      this.#timer ??= timers.schedule(this.#holdMaxMs, this.#checkTimeout, { background: true })
+      void work.then((result) => {
+        if (this.#current === attempt) this.#current = undefined
+        resolve(result)
+      })
+      if (this.#lost.aborted) this.#onLost()
+    })
+  }
+
+  end(): void {
+    this.#timer?.cancel()
+    this.#lost.removeEventListener('abort', this.#onLost)
+  }
+
+  #abandon(error: Error): void {
+    this.#current?.call.abort(error)
+    this.#current?.resolve({ error })
+    this.#current = undefined
+  }
+
+  readonly #checkTimeout = (): void => {
+    const { clock, timers } = this.#runtime
+    this.#timer = undefined
+    if (this.#current === undefined) return
+    const remainingMs = this.#current.endMs - clock.monotonicMs()
+    if (remainingMs > 0)
+      this.#timer = timers.schedule(remainingMs, this.#checkTimeout, { background: true })
+    else this.#abandon(handlerTimeoutError(this.#holdMaxMs))
+  }
+
+  readonly #onLost = (): void => {
+    this.#abandon(this.#lost.reason)
   }
 }

@@ -7,14 +7,7 @@ import type { Partition, Position } from '../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { Timers } from '../../../core/runtime/clock.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
-import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
-
-export interface CheckpointCommitter {
-  /** Records that all entries up to this position are handled. */
-  markDone(position: Position): void
-  /** Commits at once. Resolves when the last one is stored, or the partition is lost. Never rejects. */
-  flush(): Promise<void>
-}
+import { type RetryOptions, retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 
 /**
  * Runs the callback at the next shared tick.
@@ -44,53 +37,65 @@ export function createCommitTicker(timers: Timers): CommitTicker {
   }
 }
 
-export function createCheckpointCommitter(
-  node: HoldfastNode,
-  group: string,
-  assignment: Partition,
-  onNextTick: CommitTicker,
-): CheckpointCommitter {
-  const { lost: signal, number: partition } = assignment
-  const task = `the checkpoint of partition ${partition} of group "${group}"`
-  const fields = { name: group, partition }
-  const commitOutage = trackOutage(node, {
-    task,
-    fields,
-    failedEvent: 'positionFlushFailed',
-    signal,
-  })
-  const retry = { outage: commitOutage, signal, backoff: retryBackoff, stream: 'topic-commit' }
-  let pending: Position | undefined
-  let committing: Promise<void> | undefined
-  let cancel: (() => void) | undefined
+export class CheckpointCommitter {
+  readonly #node: HoldfastNode
+  readonly #assignment: Partition
+  readonly #onNextTick: CommitTicker
+  readonly #retry: RetryOptions
+  /** The latest position that no commit has taken yet. */
+  #pending: Position | undefined
+  #committing: Promise<void> | undefined
+  /** Cancels the commit of the next tick. */
+  #cancel: (() => void) | undefined
 
-  async function commit(position: Position): Promise<void> {
-    // It rejects only when the partition is lost. Its next owner repeats what was not committed.
-    await retryUntilDone(node.runtime, retry, () => assignment.commit(position)).catch(() => {})
-  }
-  function startCommit(): void {
-    cancel = undefined
-    if (pending === undefined) return
-    const position = pending
-    pending = undefined
-    committing = commit(position).then(() => {
-      committing = undefined
-      if (pending !== undefined) cancel = onNextTick(startCommit)
+  constructor(node: HoldfastNode, group: string, assignment: Partition, onNextTick: CommitTicker) {
+    this.#node = node
+    this.#assignment = assignment
+    this.#onNextTick = onNextTick
+    const { lost: signal, number: partition } = assignment
+    const task = `the checkpoint of partition ${partition} of group "${group}"`
+    const fields = { name: group, partition }
+    const commitOutage = trackOutage(node, {
+      task,
+      fields,
+      failedEvent: 'positionFlushFailed',
+      signal,
     })
+    this.#retry = { outage: commitOutage, signal, backoff: retryBackoff, stream: 'topic-commit' }
   }
-  return {
-    markDone(position) {
-      pending = position
-      if (committing === undefined) cancel ??= onNextTick(startCommit)
-    },
-    async flush() {
-      while (committing !== undefined || pending !== undefined) {
-        if (committing === undefined) {
-          cancel?.()
-          startCommit()
-        }
-        await committing
+
+  /** Records that all entries up to this position are handled. */
+  markDone(position: Position): void {
+    this.#pending = position
+    if (this.#committing === undefined) this.#cancel ??= this.#onNextTick(this.#startCommit)
+  }
+
+  /** Commits at once. Resolves when the last one is stored, or the partition is lost. Never rejects. */
+  async flush(): Promise<void> {
+    while (this.#committing !== undefined || this.#pending !== undefined) {
+      if (this.#committing === undefined) {
+        this.#cancel?.()
+        this.#startCommit()
       }
-    },
+      await this.#committing
+    }
+  }
+
+  async #commit(position: Position): Promise<void> {
+    // It rejects only when the partition is lost. Its next owner repeats what was not committed.
+    await retryUntilDone(this.#node.runtime, this.#retry, () =>
+      this.#assignment.commit(position),
+    ).catch(() => {})
+  }
+
+  readonly #startCommit = (): void => {
+    this.#cancel = undefined
+    if (this.#pending === undefined) return
+    const position = this.#pending
+    this.#pending = undefined
+    this.#committing = this.#commit(position).then(() => {
+      this.#committing = undefined
+      if (this.#pending !== undefined) this.#cancel = this.#onNextTick(this.#startCommit)
+    })
   }
 }

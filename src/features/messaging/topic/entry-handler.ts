@@ -9,7 +9,12 @@ import { getHandlerScheduler } from '../../../core/runtime/lifecycle/handler-sch
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import { formatReason } from '../dispatch/failure-reason.ts'
 import { attemptsExhaustedError, handleFailure, type RetryPolicy } from '../queue/failure.ts'
-import { type CallResult, createInvoker, type Failure } from '../queue/handler.ts'
+import {
+  type CallResult,
+  createInvoker,
+  type Failure,
+  type HandlerInvoker,
+} from '../queue/handler.ts'
 import { HandlerCall } from '../queue/handler-call.ts'
 import { type AttemptCounter, noAttempts } from './attempt-counter.ts'
 import type { AttemptGuard } from './attempt-guard.ts'
@@ -34,38 +39,92 @@ export interface EntryHandlerOptions<Payload> {
   readonly lost: AbortSignal
 }
 
-/** @returns `false` if the entry is unfinished, and the partition must be released. */
-export type HandleEntry = (entry: StoredEntry, isFirst: boolean) => Promise<boolean>
-
-export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload>): HandleEntry {
-  const { config, partition, commit, guard, counter, withRetries, pause, revoked, lost } = options
-  const { log, label, payloads, handler, attemptsMax, backoff, holding, dead, slots } = config
-  const { node } = log
-  const schedule = getHandlerScheduler(node.runtime)
-  const identity = { node, name: label }
-  const work = createInvoker(identity, payloads, handler, {
-    destination: log.name,
-    group: config.name,
-  })
-  const holdsKey: RetryPolicy['holdsKey'] = ({ key }) =>
-    key !== undefined && config.followers !== 'continue'
-  const policy = { queue: identity, attemptsMax, backoff, holding, holdsKey }
+export class EntryHandler<Payload> {
+  readonly #options: EntryHandlerOptions<Payload>
+  readonly #schedule: (start: () => void) => void
+  readonly #invoke: HandlerInvoker
+  readonly #policy: RetryPolicy
   /** Crashes stall the partition, so they get no more attempts for a key. */
-  const crashPolicy = { ...policy, holding: { attemptsMax, backoff } }
-  const heldKeys = new PartitionKeys(dead.keys, partition)
+  readonly #crashPolicy: RetryPolicy
+  readonly #heldKeys: PartitionKeys
 
-  function runAttempt(message: StoredEntry, attempt: number): Promise<CallResult> {
+  constructor(options: EntryHandlerOptions<Payload>) {
+    this.#options = options
+    const { config, partition } = options
+    const { log, label, payloads, handler, attemptsMax, backoff, holding, dead } = config
+    const { node } = log
+    this.#schedule = getHandlerScheduler(node.runtime)
+    const identity = { node, name: label }
+    this.#invoke = createInvoker(identity, payloads, handler, {
+      destination: log.name,
+      group: config.name,
+    })
+    this.#policy = {
+      queue: identity,
+      attemptsMax,
+      backoff,
+      holding,
+      holdsKey: (message) => this.#holdsKey(message),
+    }
+    this.#crashPolicy = { ...this.#policy, holding: { attemptsMax, backoff } }
+    this.#heldKeys = new PartitionKeys(dead.keys, partition)
+  }
+
+  /** @returns `false` if the entry is unfinished, and the partition must be released. */
+  async handle(entry: StoredEntry, isFirst: boolean): Promise<boolean> {
+    const { withRetries, counter, pause, revoked, lost } = this.#options
+    const { attemptsMax, label, log } = this.#options.config
+    const { key } = entry
+    if (key !== undefined && this.#holdsKey(entry) && this.#heldKeys.mayBeHeld(key)) {
+      const isHeld = await withRetries(() => this.#heldKeys.isHeld(key))
+      if (isHeld === undefined) return false
+      if (isHeld) return this.#moveToQueue(entry)
+    }
+    const previous = isFirst ? await withRetries(() => counter.previousAttempts(entry)) : noAttempts
+    if (previous === undefined) return false
+    if (previous.waitMs > 0) await pause(previous.waitMs)
+    for (let attempt = previous.count + 1; !revoked.aborted; attempt += 1) {
+      // Only crashes can use up the attempts without a dead letter.
+      const isExhausted = attempt > attemptsMax
+      const isRecorded = !isExhausted && (isFirst || attempt > 1)
+      if (isRecorded) await withRetries(() => counter.write(entry, attempt))
+      if (revoked.aborted) return this.#undoAttempt(entry, attempt, isRecorded)
+      const result = isExhausted
+        ? { error: attemptsExhaustedError(attempt - 1, attemptsMax) }
+        : await this.#runInSlot(entry, attempt)
+      if (result === 'revoked') return this.#undoAttempt(entry, attempt, isRecorded)
+      if (lost.aborted) return false
+      if (result === undefined) {
+        log.node.observer.count('topicHandled', { group: label })
+        return true
+      }
+      const next = await this.#handleError(entry, attempt, (result as Failure).error)
+      if (next !== 'retry') return next
+    }
+    return false
+  }
+
+  #holdsKey({ key }: Pick<StoredEntry, 'key'>): boolean {
+    return key !== undefined && this.#options.config.followers !== 'continue'
+  }
+
+  #runAttempt(message: StoredEntry, attempt: number): Promise<CallResult> {
     const delivery = { message, attempt, receipt: '', publishedAtMs: message.appendedAtMs }
     const call = new HandlerCall([delivery])
-    return guard.wait(call, work(call))
+    return this.#options.guard.wait(call, this.#invoke(call))
   }
 
   /** @returns `revoked` if the partition was revoked before the handler could start. */
-  async function runInSlot(entry: StoredEntry, attempt: number): Promise<CallResult | 'revoked'> {
-    if (!(await slots.acquire(revoked))) return 'revoked'
+  async #runInSlot(entry: StoredEntry, attempt: number): Promise<CallResult | 'revoked'> {
+    const { slots } = this.#options.config
+    const { revoked } = this.#options
+    const hasSlot = await slots.acquire(revoked)
+    if (!hasSlot) return 'revoked'
     try {
       return await new Promise((resolve) => {
-        schedule(() => resolve(revoked.aborted ? 'revoked' : runAttempt(entry, attempt)))
+        this.#schedule(() =>
+          resolve(revoked.aborted ? 'revoked' : this.#runAttempt(entry, attempt)),
+        )
       })
     } finally {
       slots.release()
@@ -73,11 +132,8 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
   }
 
   /** Uncounts an attempt that never started. Otherwise rebalances alone could dead-letter a message that waits for a slot. */
-  async function undoAttempt(
-    entry: StoredEntry,
-    attempt: number,
-    isRecorded: boolean,
-  ): Promise<false> {
+  async #undoAttempt(entry: StoredEntry, attempt: number, isRecorded: boolean): Promise<false> {
+    const { lost, counter } = this.#options
     // If that fails, the message has one attempt less, as after a crash.
     if (isRecorded && !lost.aborted)
       await untilAborted(counter.write(entry, attempt - 1), lost).catch(() => {})
@@ -85,71 +141,56 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
   }
 
   /** The result of a handler that has ended after the revocation still gets one try, or the next owner would call it at once. */
-  async function storeResult(call: () => Promise<true>): Promise<boolean> {
+  async #storeResult(call: () => Promise<true>): Promise<boolean> {
+    const { lost, revoked, withRetries } = this.#options
     if (lost.aborted) return false
     if (!revoked.aborted) return (await withRetries(call)) === true
     return untilAborted(call(), lost).catch(() => false)
   }
 
   /** Waits for the next attempt, which may be another owner's. */
-  async function backOff(entry: StoredEntry, attempt: number, delayMs: number): Promise<void> {
+  async #backOff(entry: StoredEntry, attempt: number, delayMs: number): Promise<void> {
+    const { pause, commit, counter } = this.#options
     const waited = pause(delayMs)
     // The record counts only for the first entry after the checkpoint.
     await commit()
-    await storeResult(() => counter.write(entry, attempt, delayMs).then(() => true))
+    await this.#storeResult(() => counter.write(entry, attempt, delayMs).then(() => true))
     await waited
   }
 
   /** @returns `false` if the partition was revoked first. */
-  async function moveToQueue(entry: StoredEntry, failure?: EntryFailure): Promise<boolean> {
-    const isHeld = holdsKey(entry)
+  async #moveToQueue(entry: StoredEntry, failure?: EntryFailure): Promise<boolean> {
+    const { commit, partition } = this.#options
+    const { dead } = this.#options.config
+    const isHeld = this.#holdsKey(entry)
     // After a crash, an earlier message of the key would be read again and queue up behind this one.
     if (isHeld) await commit()
-    const isMoved = await storeResult(async () => {
+    const isMoved = await this.#storeResult(async () => {
       if (isHeld || failure === undefined) await dead.hold(entry, partition, failure)
       else await dead.add(entry, partition, failure)
       return true
     })
-    if (isHeld) heldKeys.add(entry.key as string)
+    if (isHeld) this.#heldKeys.add(entry.key as string)
     return isMoved
   }
 
-  return async (entry, isFirst) => {
-    const { key } = entry
-    if (key !== undefined && holdsKey(entry) && heldKeys.mayBeHeld(key)) {
-      const isHeld = await withRetries(() => heldKeys.isHeld(key))
-      if (isHeld === undefined) return false
-      if (isHeld) return moveToQueue(entry)
+  /** @returns `retry` if the entry stays in place for another attempt, and otherwise whether the queue has taken it. */
+  async #handleError(
+    entry: StoredEntry,
+    attempt: number,
+    error: unknown,
+  ): Promise<boolean | 'retry'> {
+    const { attemptsMax } = this.#options.config
+    const applied = attempt <= attemptsMax ? this.#policy : this.#crashPolicy
+    const settlement = handleFailure(applied, { message: entry, attempt }, error)
+    const attempts = Math.min(attempt, attemptsMax)
+    if (settlement.outcome === 'dead')
+      return this.#moveToQueue(entry, { reason: settlement.reason, attempts })
+    if (this.#holdsKey(entry)) {
+      const retryAfterMs = retryAfterMsOf(error)
+      return this.#moveToQueue(entry, { reason: formatReason(error), attempts, retryAfterMs })
     }
-    const previous = isFirst ? await withRetries(() => counter.previousAttempts(entry)) : noAttempts
-    if (previous === undefined) return false
-    if (previous.waitMs > 0) await pause(previous.waitMs)
-    for (let attempt = previous.count + 1; !revoked.aborted; attempt += 1) {
-      const isRecorded = attempt <= attemptsMax && (isFirst || attempt > 1)
-      if (isRecorded) await withRetries(() => counter.write(entry, attempt))
-      if (revoked.aborted) return undoAttempt(entry, attempt, isRecorded)
-      const result =
-        attempt <= attemptsMax
-          ? await runInSlot(entry, attempt)
-          : { error: attemptsExhaustedError(attempt - 1, attemptsMax) }
-      if (result === 'revoked') return undoAttempt(entry, attempt, isRecorded)
-      if (lost.aborted) return false
-      if (result === undefined) {
-        node.observer.count('topicHandled', { group: label })
-        return true
-      }
-      const { error } = result as Failure
-      const applied = attempt <= attemptsMax ? policy : crashPolicy
-      const settlement = handleFailure(applied, { message: entry, attempt }, error)
-      const attempts = Math.min(attempt, attemptsMax)
-      if (settlement.outcome === 'dead')
-        return moveToQueue(entry, { reason: settlement.reason, attempts })
-      if (holdsKey(entry)) {
-        const retryAfterMs = retryAfterMsOf(error)
-        return moveToQueue(entry, { reason: formatReason(error), attempts, retryAfterMs })
-      }
-      await backOff(entry, attempt, settlement.delayMs)
-    }
-    return false
+    await this.#backOff(entry, attempt, settlement.delayMs)
+    return 'retry'
   }
 }

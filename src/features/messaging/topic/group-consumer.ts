@@ -10,7 +10,7 @@ import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
 import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
-import { createPartitionWorker } from './partition-worker.ts'
+import { PartitionWorker } from './partition-worker.ts'
 import type { GroupConsumerConfig, GroupResources } from './types.ts'
 
 const openBackoff = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
@@ -43,7 +43,6 @@ export function createGroupConsumer<Payload>(
   let isHandingOver = false
   let redriveConsumer = typeof resourceSource === 'function' ? undefined : resourceSource.letters
   let removeSnapshot = (): void => {}
-  let runningHandlers = (): number => 0
 
   /** From when a new group with `start: 'newest'` must get every message, however late it is created. */
   let askedAtMs = clock.monotonicMs()
@@ -57,19 +56,23 @@ export function createGroupConsumer<Payload>(
     const resources = typeof resourceSource === 'function' ? await resourceSource() : resourceSource
     redriveConsumer = resources.letters
     if (stopping.aborted) return redriveConsumer.stop()
-    const worker = createPartitionWorker({ ...config, ...resources }, store, halted.signal, () => {
-      if (isHandingOver || stopping.aborted) return
-      isHandingOver = true
-      runtime.tasks.spawn(`hand over group ${label}`, async () => {
-        await handOver(store, enter)
-        isHandingOver = false
-      })
+    const worker = new PartitionWorker({
+      config: { ...config, ...resources },
+      store,
+      halted: halted.signal,
+      onUnreadable() {
+        if (isHandingOver || stopping.aborted) return
+        isHandingOver = true
+        runtime.tasks.spawn(`hand over group ${label}`, async () => {
+          await handOver(store, enter)
+          isHandingOver = false
+        })
+      },
     })
     const options = { ttlMs, begin, keepUnread, outage: groupOutage }
     const enter = (): Membership => store.join(log.name, name, options, worker.work)
     const untilMs = isAwaited ? clock.monotonicMs() + joinTimeoutMs - timerSlackMs : askedAtMs
     const waiting = { sinceMs: askedAtMs, untilMs }
-    runningHandlers = worker.running
     membership = store.join(log.name, name, { ...options, waiting }, worker.work)
     removeSnapshot = observer.snapshot(`groups/${resources.label}`, async () => {
       const inLog = await store.stats(log.name, name)
@@ -119,7 +122,7 @@ export function createGroupConsumer<Payload>(
   return {
     role: 'source',
     ...lifecycle.running,
-    workInFlight: () => runningHandlers(),
+    workInFlight: () => (membership === undefined ? 0 : config.slots.inUse()),
     quiesce() {
       leaving.abort()
       left ??= membership?.leave()

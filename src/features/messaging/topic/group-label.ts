@@ -22,8 +22,11 @@ export async function claimLabel(
     const key = number === 1 ? label : `${[...label].slice(0, stemMax).join('')}~${number}`
     const record = await records.get(space, key)
     if (record?.value === value) return key
-    if (record !== undefined) number += 1
-    else if ((await records.put({ space, key, value, expected: 'absent' })) !== undefined)
-      return key
+    if (record !== undefined) {
+      number += 1
+      continue
+    }
+    const version = await records.put({ space, key, value, expected: 'absent' })
+    if (version !== undefined) return key
   }
 }

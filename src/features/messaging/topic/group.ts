@@ -21,6 +21,7 @@ import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import {
   type ConsumeOptions,
   checkConsumerNames,
+  consumerLabels,
   groupConsumeNames,
   resolveConsumerOptions,
 } from '../queue/consume-options.ts'
@@ -35,7 +36,7 @@ import { createDeadQueue } from './dead-letters/dead-queue.ts'
 import { createGroupConsumer } from './group-consumer.ts'
 import { claimLabel, isAmbiguous } from './group-label.ts'
 import type { LazyLog } from './lazy-log.ts'
-import { createLocalSemaphore } from './local-semaphore.ts'
+import { LocalSemaphore } from './local-semaphore.ts'
 import type { GroupDefinition, GroupOptions, GroupResources } from './types.ts'
 
 export interface GroupStats {
@@ -143,7 +144,7 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
   async function* listDeadLetters(page?: Page): AsyncIterable<DeadLetter> {
     yield* (await openResources()).dead.list(page)
   }
-  let consumers = 0
+  const nextConsumerLabel = consumerLabels(node, 'group-consumer', label)
   const part: Group<Payload> & Part = {
     consume(handler, given) {
       const options = withDefault(given, 'concurrency', 1)
@@ -151,15 +152,8 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
       const resolved = resolveConsumerOptions(label, handler, options)
       const { concurrency } = options
       requireInteger(`concurrency of group "${label}"`, concurrency, 1, 10_000)
-      let key: string
-      do
-        key = node.singleton
-          ? `${log.name.length}:${label}`
-          : ++consumers === 1
-            ? label
-            : `${label} ${consumers}`
-      while (!node.singleton && node.findPart('group-consumer', key) !== undefined)
-      const slots = createLocalSemaphore(concurrency)
+      const key = node.singleton ? `${log.name.length}:${label}` : nextConsumerLabel()
+      const slots = new LocalSemaphore(concurrency)
       const { ttlMs, holdMaxMs } = resolved
       const { attemptsMax, backoff } = options
       const queueOptions = {

@@ -12,35 +12,36 @@ export interface CachedIds {
   readonly position: Position
 }
 
-export interface HandledIdCache {
-  put(partition: number, cached: CachedIds): void
-  /** Removes and returns the ids of a partition. */
-  take(partition: number): CachedIds | undefined
-}
+export class HandledIdCache {
+  readonly #timers: Timers
+  readonly #ttlMs: number
+  readonly #stopped: AbortSignal
+  readonly #entries = new Map<number, { readonly cached: CachedIds; readonly timer: Timer }>()
 
-/** @param stopped clears the cache when it aborts. */
-export function createHandledIdCache(
-  timers: Timers,
-  ttlMs: number,
-  stopped: AbortSignal,
-): HandledIdCache {
-  const entries = new Map<number, { readonly cached: CachedIds; readonly timer: Timer }>()
-  function take(partition: number): CachedIds | undefined {
-    const entry = entries.get(partition)
-    entries.delete(partition)
+  /** @param stopped clears the cache when it aborts. */
+  constructor(timers: Timers, ttlMs: number, stopped: AbortSignal) {
+    this.#timers = timers
+    this.#ttlMs = ttlMs
+    this.#stopped = stopped
+    stopped.addEventListener('abort', () => {
+      for (const partition of this.#entries.keys()) this.take(partition)
+    })
+  }
+
+  /** Removes and returns the ids of a partition. */
+  take(partition: number): CachedIds | undefined {
+    const entry = this.#entries.get(partition)
+    this.#entries.delete(partition)
     entry?.timer.cancel()
     return entry?.cached
   }
-  stopped.addEventListener('abort', () => {
-    for (const partition of entries.keys()) take(partition)
-  })
-  return {
-    take,
-    put(partition, cached) {
-      take(partition)
-      if (stopped.aborted) return
-      const timer = timers.schedule(ttlMs, () => void take(partition), { background: true })
-      entries.set(partition, { cached, timer })
-    },
+
+  put(partition: number, cached: CachedIds): void {
+    this.take(partition)
+    if (this.#stopped.aborted) return
+    const timer = this.#timers.schedule(this.#ttlMs, () => void this.take(partition), {
+      background: true,
+    })
+    this.#entries.set(partition, { cached, timer })
   }
 }

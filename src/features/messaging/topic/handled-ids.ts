@@ -12,29 +12,6 @@ import { digestOf } from '../queue/payloads.ts'
 import type { IdSnapshots, SnapshotHead, SnapshotLayer } from './id-snapshots.ts'
 import { pageSize } from './page-buffers.ts'
 
-export interface HandledIds {
-  /** Whether `isRepeat` and `add` can be called for this entry without `prepare`. */
-  isPrepared(entry: StoredEntry): boolean
-  /** Loads the parts of the snapshot that this entry needs. @returns `false` if one is gone: read back from the log then. */
-  prepare(entry: StoredEntry): Promise<boolean>
-  /**
-   * `unsure`: it repeats an entry that was read back, and that may itself have been a repeat, which starts no window. Read
-   * back two windows then.
-   */
-  isRepeat(entry: StoredEntry): boolean | 'unsure'
-  /** For an entry that is no repeat. */
-  add(entry: StoredEntry): void
-  /**
-   * Leaves a snapshot for the next owner, unless reading back costs less.
-   * @param position the last entry that was handled.
-   * @param limit wraps each request, and may give it up by throwing.
-   */
-  save(
-    position: Position,
-    limit: <Result>(call: () => Promise<Result>) => Promise<Result>,
-  ): Promise<void>
-}
-
 export interface ReadBackOptions {
   readonly log: string
   readonly partition: number
@@ -76,7 +53,7 @@ export async function loadHandledIds(
     newest.position < first.position &&
     newest.lastMs >= fromMs
   const covered = isUsable ? newest.position : undefined
-  const ids = createHandledIds(snapshots, isUsable ? stored : undefined)
+  const ids = new HandledIds(snapshots, isUsable ? stored : undefined)
   for (let after = covered ?? (await store.at(log, partition, new Date(fromMs))); ; ) {
     signal.throwIfAborted()
     // A snapshot usually ends right before the first entry.
@@ -84,8 +61,8 @@ export async function loadHandledIds(
     const { entries, next } = await store.read(log, partition, after, { limit, sizeMax: pageSize })
     for (const entry of entries) {
       if (entry.position >= first.position) return ids
-      if (!ids.isPrepared(entry) && !(await ids.prepare(entry)))
-        return loadHandledIds(store, { ...options, reach: 'one window' })
+      const isPrepared = ids.isPrepared(entry) || (await ids.prepare(entry))
+      if (!isPrepared) return loadHandledIds(store, { ...options, reach: 'one window' })
       ids.addReadBack(entry, reach === 'two windows')
     }
     if (entries.length === 0) return ids
@@ -105,82 +82,114 @@ const openLayer = (stored: SnapshotLayer): Layer => ({
   unloaded: new Set(Array.from({ length: stored.parts }, (_, part) => part)),
 })
 
-function createHandledIds(
-  snapshots: IdSnapshots,
-  head: SnapshotHead | undefined,
-): HandledIds & { addReadBack(entry: StoredEntry, isSure: boolean): void } {
+export class HandledIds {
+  readonly #snapshots: IdSnapshots
   /** The newest first. */
-  const layers = head?.layers.map(openLayer) ?? []
+  readonly #layers: Layer[]
   /** The ids that are in no layer, and the size of their entries. */
-  let own = { times: createIdTimes(windowMs), count: 0, size: 0 }
-  let unsureUntilMs = head?.unsureUntilMs ?? -1
-  let lastMs = layers[0]?.stored.lastMs ?? 0
+  #own = { times: createIdTimes(windowMs), count: 0, size: 0 }
+  #unsureUntilMs: number
+  #lastMs: number
   /** Each entry is looked up and then added, and is hashed only once. */
-  let last = { position: '', identity: '' }
+  #lastIdentified = { position: '', identity: '' }
 
-  function identify(entry: StoredEntry): string {
-    const { position } = entry
-    if (position !== last.position) last = { position, identity: identityOf(entry) }
-    return last.identity
+  constructor(snapshots: IdSnapshots, head: SnapshotHead | undefined) {
+    this.#snapshots = snapshots
+    this.#layers = head?.layers.map(openLayer) ?? []
+    this.#unsureUntilMs = head?.unsureUntilMs ?? -1
+    this.#lastMs = this.#layers[0]?.stored.lastMs ?? 0
   }
 
-  function firstMsOf(entry: StoredEntry): number | undefined {
-    const identity = identify(entry)
-    let firstMs = own.times.get(identity, entry.appendedAtMs)
-    for (const { times } of layers) firstMs ??= times.get(identity, entry.appendedAtMs)
+  /** Whether `isRepeat` and `add` can be called for this entry without `prepare`. */
+  isPrepared(entry: StoredEntry): boolean {
+    return this.#layers.every((layer) => this.#missingPart(layer, entry) === undefined)
+  }
+
+  /** Loads the parts of the snapshot that this entry needs. @returns `false` if one is gone: read back from the log then. */
+  async prepare(entry: StoredEntry): Promise<boolean> {
+    for (const layer of this.#layers) {
+      const part = this.#missingPart(layer, entry)
+      if (part === undefined) continue
+      const bytes = await this.#snapshots.readPart(layer.stored, part)
+      if (bytes === undefined) return false
+      layer.times.merge(bytes)
+      layer.unloaded.delete(part)
+    }
+    return true
+  }
+
+  /**
+   * `unsure`: it repeats an entry that was read back, and that may itself have been a repeat, which starts no window. Read
+   * back two windows then.
+   */
+  isRepeat(entry: StoredEntry): boolean | 'unsure' {
+    const firstMs = this.#firstMsOf(entry)
+    if (firstMs === undefined) return false
+    return firstMs > this.#unsureUntilMs ? true : 'unsure'
+  }
+
+  /** For an entry that is no repeat. */
+  add(entry: StoredEntry): void {
+    this.#own.times.set(this.#identify(entry), entry.appendedAtMs)
+    this.#own.count += 1
+    this.#own.size += sizeOfMessage(entry)
+    this.#lastMs = Math.max(this.#lastMs, entry.appendedAtMs)
+    // Drops the layers that have left the window.
+    while ((this.#layers.at(-1)?.stored.lastMs ?? this.#lastMs) < this.#lastMs - windowMs)
+      this.#layers.pop()
+  }
+
+  /** @param isSure enough has been read back to know whether the entry was itself a repeat. */
+  addReadBack(entry: StoredEntry, isSure: boolean): void {
+    if (this.#firstMsOf(entry) === undefined) this.add(entry)
+    if (!isSure) this.#unsureUntilMs = Math.max(this.#unsureUntilMs, entry.appendedAtMs)
+  }
+
+  /**
+   * Leaves a snapshot for the next owner, unless reading back costs less.
+   * @param position the last entry that was handled.
+   * @param limit wraps each request, and may give it up by throwing.
+   */
+  async save(
+    position: Position,
+    limit: <Result>(call: () => Promise<Result>) => Promise<Result>,
+  ): Promise<void> {
+    const { times } = this.#own
+    const count = times.count(this.#lastMs)
+    const isCheapToRead =
+      this.#layers.length === 0 && count * (this.#own.size / this.#own.count) < pageSize
+    if (count === 0 || isCheapToRead || this.#layers.length >= layersMax) return
+    const parts = Math.ceil(count / idsPerPart)
+    const stored = { id: this.#snapshots.newLayerId(), position, lastMs: this.#lastMs, parts }
+    for (const [part, bytes] of times.split(parts, this.#lastMs).entries())
+      await limit(() => this.#snapshots.writePart(stored, part, bytes))
+    this.#layers.unshift({ stored, times, unloaded: new Set() })
+    this.#own = { times: createIdTimes(windowMs), count: 0, size: 0 }
+    const next = {
+      unsureUntilMs: this.#unsureUntilMs,
+      layers: this.#layers.map((layer) => layer.stored),
+    }
+    await limit(() => this.#snapshots.writeHead(next))
+  }
+
+  #identify(entry: StoredEntry): string {
+    const { position } = entry
+    if (position !== this.#lastIdentified.position)
+      this.#lastIdentified = { position, identity: identityOf(entry) }
+    return this.#lastIdentified.identity
+  }
+
+  #firstMsOf(entry: StoredEntry): number | undefined {
+    const identity = this.#identify(entry)
+    let firstMs = this.#own.times.get(identity, entry.appendedAtMs)
+    for (const { times } of this.#layers) firstMs ??= times.get(identity, entry.appendedAtMs)
     return firstMs
   }
 
-  function add(entry: StoredEntry): void {
-    own.times.set(identify(entry), entry.appendedAtMs)
-    own.count += 1
-    own.size += sizeOfMessage(entry)
-    lastMs = Math.max(lastMs, entry.appendedAtMs)
-    while ((layers.at(-1)?.stored.lastMs ?? lastMs) < lastMs - windowMs) layers.pop()
-  }
-
   /** The part of this layer that the entry needs, unless it is loaded. */
-  function missingPart({ stored, times, unloaded }: Layer, entry: StoredEntry): number | undefined {
+  #missingPart({ stored, times, unloaded }: Layer, entry: StoredEntry): number | undefined {
     if (unloaded.size === 0 || stored.lastMs < entry.appendedAtMs - windowMs) return undefined
-    const part = times.partOf(identify(entry), stored.parts)
+    const part = times.partOf(this.#identify(entry), stored.parts)
     return unloaded.has(part) ? part : undefined
-  }
-
-  return {
-    isPrepared: (entry) => layers.every((layer) => missingPart(layer, entry) === undefined),
-    async prepare(entry) {
-      for (const layer of layers) {
-        const part = missingPart(layer, entry)
-        if (part === undefined) continue
-        const bytes = await snapshots.readPart(layer.stored, part)
-        if (bytes === undefined) return false
-        layer.times.merge(bytes)
-        layer.unloaded.delete(part)
-      }
-      return true
-    },
-    isRepeat(entry) {
-      const firstMs = firstMsOf(entry)
-      return firstMs !== undefined && (firstMs > unsureUntilMs || 'unsure')
-    },
-    add,
-    addReadBack(entry, isSure) {
-      if (firstMsOf(entry) === undefined) add(entry)
-      if (!isSure) unsureUntilMs = Math.max(unsureUntilMs, entry.appendedAtMs)
-    },
-    async save(position, limit) {
-      const { times } = own
-      const count = times.count(lastMs)
-      const isCheapToRead = layers.length === 0 && count * (own.size / own.count) < pageSize
-      if (count === 0 || isCheapToRead || layers.length >= layersMax) return
-      const parts = Math.ceil(count / idsPerPart)
-      const stored = { id: snapshots.newLayerId(), position, lastMs, parts }
-      for (const [part, bytes] of times.split(parts, lastMs).entries())
-        await limit(() => snapshots.writePart(stored, part, bytes))
-      layers.unshift({ stored, times, unloaded: new Set() })
-      own = { times: createIdTimes(windowMs), count: 0, size: 0 }
-      const next = { unsureUntilMs, layers: layers.map((layer) => layer.stored) }
-      await limit(() => snapshots.writeHead(next))
-    },
   }
 }

@@ -26,47 +26,54 @@ export interface SnapshotLayer {
   readonly parts: number
 }
 
-export interface IdSnapshots {
-  newLayerId(): string
-  readHead(): Promise<SnapshotHead | undefined>
-  /** @returns `undefined` if it has expired. */
-  readPart(layer: SnapshotLayer, part: number): Promise<Uint8Array | undefined>
-  writePart(layer: SnapshotLayer, part: number, ids: Uint8Array): Promise<void>
-  /** Call it after all parts. */
-  writeHead(head: SnapshotHead): Promise<void>
-}
-
 /** A change of the format, or of the hash in `id-times.ts`, needs another space. */
 const space = 'topic-handled-ids'
 /** The window of ten minutes, and as long again for a deploy. */
 const expiresInMs = 1_200_000
 
-export function createIdSnapshots(
-  node: HoldfastNode,
-  group: string,
-  partition: number,
-): IdSnapshots {
-  const headKey = `${group}/${partition}`
-  const partKey = ({ id }: SnapshotLayer, part: number): string => `${headKey}/${id}/${part}`
-  const get = async (key: string) => (await node.port('records')).get(space, key)
+export class IdSnapshots {
+  readonly #node: HoldfastNode
+  readonly #headKey: string
 
-  async function put(key: string, content: unknown, expected: bigint | 'absent'): Promise<void> {
-    const value = JSON.stringify(content)
-    await (await node.port('records')).put({ space, key, expected, value, expiresInMs })
+  constructor(node: HoldfastNode, group: string, partition: number) {
+    this.#node = node
+    this.#headKey = `${group}/${partition}`
   }
 
-  return {
-    newLayerId: () => node.runtime.random.id('topic-ids'),
-    async readHead() {
-      const record = await get(headKey)
-      return record && (JSON.parse(record.value) as SnapshotHead)
-    },
-    async readPart(layer, part) {
-      const record = await get(partKey(layer, part))
-      return record && fromBase64(JSON.parse(record.value) as string)
-    },
-    writePart: (layer, part, ids) => put(partKey(layer, part), toBase64(ids), 'absent'),
-    // After a conflict the head is that of another owner, which is as true.
-    writeHead: async (head) => put(headKey, head, (await get(headKey))?.version ?? 'absent'),
+  newLayerId(): string {
+    return this.#node.runtime.random.id('topic-ids')
+  }
+
+  async readHead(): Promise<SnapshotHead | undefined> {
+    const record = await this.#get(this.#headKey)
+    return record && (JSON.parse(record.value) as SnapshotHead)
+  }
+
+  /** @returns `undefined` if it has expired. */
+  async readPart(layer: SnapshotLayer, part: number): Promise<Uint8Array | undefined> {
+    const record = await this.#get(this.#partKey(layer, part))
+    return record && fromBase64(JSON.parse(record.value) as string)
+  }
+
+  writePart(layer: SnapshotLayer, part: number, ids: Uint8Array): Promise<void> {
+    return this.#put(this.#partKey(layer, part), toBase64(ids), 'absent')
+  }
+
+  /** Call it after all parts. */
+  async writeHead(head: SnapshotHead): Promise<void> {
+    return this.#put(this.#headKey, head, (await this.#get(this.#headKey))?.version ?? 'absent')
+  }
+
+  #partKey({ id }: SnapshotLayer, part: number): string {
+    return `${this.#headKey}/${id}/${part}`
+  }
+
+  async #get(key: string) {
+    return (await this.#node.port('records')).get(space, key)
+  }
+
+  async #put(key: string, content: unknown, expected: bigint | 'absent'): Promise<void> {
+    const value = JSON.stringify(content)
+    await (await this.#node.port('records')).put({ space, key, expected, value, expiresInMs })
   }
 }

@@ -3,44 +3,47 @@
  */
 import { onAbort } from '../../../core/runtime/lifecycle/shared-signal.ts'
 
-export interface LocalSemaphore {
+export class LocalSemaphore {
   readonly count: number
-  /** @returns `false` if the signal has aborted first. The caller then has nothing to release. */
-  acquire(signal?: AbortSignal): Promise<boolean>
-  release(): void
-  inUse(): number
-}
+  readonly #waiters: (() => void)[] = []
+  #free: number
 
-export function createLocalSemaphore(count: number): LocalSemaphore {
-  let free = count
-  const waiters: (() => void)[] = []
-  const wait = (signal: AbortSignal | undefined): Promise<boolean> =>
-    new Promise((resolve) => {
+  constructor(count: number) {
+    this.count = count
+    this.#free = count
+  }
+
+  inUse(): number {
+    return this.count - this.#free
+  }
+
+  /** @returns `false` if the signal has aborted first. The caller then has nothing to release. */
+  async acquire(signal?: AbortSignal): Promise<boolean> {
+    if (signal?.aborted) return false
+    if (this.#free === 0) return this.#wait(signal)
+    this.#free -= 1
+    return true
+  }
+
+  release(): void {
+    const next = this.#waiters.shift()
+    if (next === undefined) this.#free += 1
+    else next()
+  }
+
+  #wait(signal: AbortSignal | undefined): Promise<boolean> {
+    return new Promise((resolve) => {
       function grant(): void {
         stopListening?.()
         resolve(true)
       }
-      function giveUp(): void {
+      const abandon = (): void => {
         stopListening?.()
-        waiters.splice(waiters.indexOf(grant), 1)
+        this.#waiters.splice(this.#waiters.indexOf(grant), 1)
         resolve(false)
       }
-      const stopListening = signal && onAbort(signal, giveUp)
-      waiters.push(grant)
+      const stopListening = signal && onAbort(signal, abandon)
+      this.#waiters.push(grant)
     })
-  return {
-    count,
-    inUse: () => count - free,
-    async acquire(signal) {
-      if (signal?.aborted) return false
-      if (free === 0) return wait(signal)
-      free -= 1
-      return true
-    },
-    release() {
-      const next = waiters.shift()
-      if (next === undefined) free += 1
-      else next()
-    },
   }
 }

@@ -5,7 +5,7 @@
 import type { LogEntry, StoredEntry } from '../../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { identityOf, windowMs } from '../handled-ids.ts'
-import { updateRecord } from './update-record.ts'
+import { updateRecord } from '../update-record.ts'
 
 interface Freed {
   /** A later entry cannot repeat the discarded one. */

@@ -6,7 +6,7 @@
  */
 import type { StoredEntry } from '../../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
-import { updateRecord } from './update-record.ts'
+import { updateRecord } from '../update-record.ts'
 
 export interface Turn {
   /** `PARTITION/DIGEST`. */

@@ -9,9 +9,9 @@ import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { idHeader } from '../../dispatch/consumed-queues.ts'
 import { Body } from '../../queue/payloads.ts'
 import type { Queue } from '../../queue/queue.ts'
+import { updateRecord } from '../update-record.ts'
 import type { HeldKeys, Turn } from './held-keys.ts'
 import type { OriginalStore } from './originals.ts'
-import { updateRecord } from './update-record.ts'
 
 /** `KEY/NUMBER` of a `Turn`. */
 export const turnHeader = 'group-turn'

@@ -1,8 +1,8 @@
 /**
  * The compare-and-set loop for the small records of a consumer group.
  */
-import type { HoldfastNode } from '../../../../core/ports/node.ts'
-import type { RecordWrite } from '../../../../core/ports/record-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { RecordWrite } from '../../../core/ports/record-store.ts'
 
 type Change = Pick<RecordWrite, 'value' | 'expiresInMs'> | undefined
 
