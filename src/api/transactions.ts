@@ -53,6 +53,7 @@ export type {
   Applied,
   DatabaseParticipant,
 } from '../features/transactions/participant/database-participant.ts'
+export { participant } from '../features/transactions/participant/node-participant.ts'
 export type {
   AsyncParticipant,
   EffectResult,
@@ -61,8 +62,7 @@ export type {
   SyncParticipant,
   SyncTransaction,
   UndoOptions,
-} from '../features/transactions/participant/node-participant.ts'
-export { participant } from '../features/transactions/participant/node-participant.ts'
+} from '../features/transactions/participant/types.ts'
 export {
   type BranchUrls,
   type RemoteBranchOptions,

@@ -13,7 +13,7 @@ import { HoldfastError } from '../../../src/core/errors/errors.ts'
 import type { RecordStore } from '../../../src/core/ports/record-store.ts'
 import type { SqlDatabase } from '../../../src/core/ports/sql-database.ts'
 import { openDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
-import { createIdempotentKeys } from '../../../src/features/transactions/idempotency/idempotent-keys.ts'
+import { IdempotentKeys } from '../../../src/features/transactions/idempotency/idempotent-keys.ts'
 import type { KeyAttempt } from '../../../src/features/transactions/idempotency/key-attempt.ts'
 import { markerTable } from '../../../src/features/transactions/participant/batch-marker.ts'
 import { participant } from '../../../src/features/transactions/participant/participant.ts'
@@ -96,7 +96,7 @@ async function open(runtime: Runtime, plant: IdempotencyPlant, share: number) {
     ]),
   )
   return {
-    keys: createIdempotentKeys(runtime, plant.store?.(records) ?? records, options),
+    keys: new IdempotentKeys(runtime, plant.store?.(records) ?? records, options),
     db,
   }
 }

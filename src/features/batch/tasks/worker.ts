@@ -6,7 +6,7 @@ import { CancelledError, isHoldfastError, UnavailableError } from '../../../core
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import type { Handler } from '../../messaging/queue/handler.ts'
-import { createLocalSemaphore } from '../../messaging/topic/local-semaphore.ts'
+import { LocalSemaphore } from '../../messaging/topic/local-semaphore.ts'
 import { reasonOf } from '../input/bad-record.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { type AttemptRecord, createAttemptRecord } from './attempt-record.ts'
@@ -45,7 +45,7 @@ export function consumeTasks<Work>(
   const { concurrency, ttlMs, timeoutMs } = definition
   if (concurrency === 0) return
   const handle = createTaskHandler(definition, tasks, program)
-  const slots = createLocalSemaphore(concurrency)
+  const slots = new LocalSemaphore(concurrency)
   const handleInSlot: Handler<string> = async (key, delivery) => {
     await slots.acquire()
     try {

@@ -11,15 +11,10 @@ import { notSynchronousError } from '../../../core/runtime/sqlite/synchronous-wo
 import { toBlanks } from '../../../core/values/json/text.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
 import { isSqlConflict } from '../isolation/transaction.ts'
-import {
-  type MarkerHook,
-  markerHook,
-  type Participant,
-  type SyncTransaction,
-  type UndoOptions,
-} from '../participant/node-participant.ts'
+import { type MarkerHook, markerHook } from '../participant/node-participant.ts'
 import { runAsync, runSync, type Steps } from '../participant/savepoints.ts'
 import type { MarkerState, Operation } from '../participant/transitions.ts'
+import type { Participant, SyncTransaction, UndoOptions } from '../participant/types.ts'
 import { toWireValue } from '../remote/wire.ts'
 import { fromSuffix } from './accepted-input.ts'
 import { createJoins, type Joins } from './joins.ts'

@@ -22,13 +22,10 @@ import { migratedDatabase, runAlone } from '../../../core/sql/join/run-alone.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import { type ShardAccess, shardAccess } from '../../../core/sql/join/shard-access.ts'
 import { heldMs, participantSchema, triedMs } from '../participant/marker-table.ts'
-import {
-  createParticipant,
-  type Participant,
-  type SyncTransaction,
-} from '../participant/node-participant.ts'
+import { createParticipant } from '../participant/node-participant.ts'
 import { runAsync, runSync } from '../participant/savepoints.ts'
 import { publishTriedMarkers } from '../participant/tried-markers.ts'
+import type { Participant, SyncTransaction } from '../participant/types.ts'
 import { fromSuffix } from './accepted-input.ts'
 import { missingBranchError } from './responses.ts'
 import type { AnyOptions, ReceivedCall } from './types.ts'

@@ -9,7 +9,7 @@ import type { BranchResponse, RemoteBranch } from '../../../core/primitives/remo
 import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { Schema } from '../../../core/values/schema.ts'
 import type { ShardKey } from '../../sharding/map/shard-key.ts'
-import type { ParticipantOptions } from '../participant/node-participant.ts'
+import type { ParticipantOptions } from '../participant/types.ts'
 import type { HttpEndpoint } from '../remote/endpoint.ts'
 import type { BranchCall } from '../remote/wire.ts'
 import type { Answer, StoredResult } from '../steps/step.ts'

@@ -29,13 +29,7 @@ import {
 } from '../../../core/values/codec.ts'
 import { createSerializer, type Serializer } from '../../../core/values/serializer.ts'
 import { computeFingerprint } from './fingerprint.ts'
-import {
-  claimLimit,
-  createIdempotentKeys,
-  type IdempotentAnswer,
-  type IdempotentKeys,
-  keySpace,
-} from './idempotent-keys.ts'
+import { claimLimit, type IdempotentAnswer, IdempotentKeys, keySpace } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import { decodeResponse, encodeProgress, isSameRequest, keyPrefixOf } from './key-record.ts'
 import { limitAfterWork } from './limit-after-work.ts'
@@ -247,7 +241,7 @@ function createIdempotency(
       )
     }
     requireInteger(`ttlMs of the idempotency "${name}"`, ttlMs, dueStepMs, 3_600_000)
-    keys ??= createIdempotentKeys(runtime, records, {
+    keys ??= new IdempotentKeys(runtime, records, {
       name,
       observer,
       holdMs: ttlMs,
@@ -287,7 +281,9 @@ function createIdempotency(
       const opened = keys ?? (await limitCall(runtime, claimLimit(name, { waitMs, signal }), open))
       // Each call gets its own signal, because Node.js warns about many listeners on one.
       const stopSignal =
-        waitMs === 0 ? signal : anySignal([lifecycle.stopping, signal].flatMap(toList))
+        waitMs === 0
+          ? signal
+          : anySignal(signal ? [lifecycle.stopping, signal] : [lifecycle.stopping])
       const key = keyOf(id)
       const saved = encodeProgress(key, options?.[initialProgress], values)
       const keyRequest = { ...fingerprint, saved, waitMs, signal: stopSignal }
@@ -342,7 +338,7 @@ function toPublicAttempt(
     id: attempt.record.attemptId ?? id,
     attempt: attempt.record.attempts,
     saved: values.decode(values.requireReadable(attempt.record.saved)),
-    save: attempt.save,
+    save: (progress) => attempt.save(progress),
     keep: <Tx extends Transaction, Response>(tx: Tx, response: Response) =>
       responses.keep(tx, id, attempt, response),
     get signal() {
@@ -350,5 +346,3 @@ function toPublicAttempt(
     },
   }
 }
-
-const toList = <Value>(value: Value | undefined): Value[] => (value === undefined ? [] : [value])

@@ -14,14 +14,13 @@ import type { RecordStore, StoredRecord } from '../../../core/ports/record-store
 import { exponentialMs, withJitterMs } from '../../../core/runtime/backoff.ts'
 import { type CallLimit, limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import type { OpenOnce } from '../../../core/runtime/lifecycle/open-once.ts'
-import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { createSerializer, type Serializer } from '../../../core/values/serializer.ts'
 import {
-  createKeyAttempt,
   heartbeatCheckMs,
-  type KeyAttempt,
+  KeyAttempt,
   type KeySettings,
   openExpiryMs,
   putOrFind,
@@ -33,35 +32,14 @@ import {
   requireSameRequest,
   type StoredResponse,
 } from './key-record.ts'
-import { createPollTurns, noTurn } from './poll-turns.ts'
+import { createPollTurns, type EndTurn, noTurn, type TakeTurn } from './poll-turns.ts'
 import {
+  type AttemptOptions,
   type AttemptResult,
   type CommittedResponses,
   runAttempt,
   superseded,
 } from './run-attempt.ts'
-
-/**
- * Guaranteed: at most one response is stored for a key, and every caller gets it. After a takeover, the old owner's response
- * is rejected. Not guaranteed: that the work runs once. If its owner crashes or is paused beyond `holdMs`, the work restarts
- * from its last saved progress. Keys expire after `retainMs`.
- */
-export interface IdempotentKeys {
-  /**
-   * Errors from `work` pass through, with the outcome `unknown` unless they are refusals. A refusal or an error about the
-   * request is stored, and thrown again with the same code for every repeat. Any other error releases the key at once.
-   * @throws {KeyReusedError} the key was used with a different request.
-   */
-  run<Response>(
-    key: string,
-    keyRequest: KeyRequest,
-    work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-  ): Promise<IdempotentAnswer<Response>>
-  /** Whether a call has claimed the key. */
-  has(key: string): Promise<boolean>
-  /** Aborts the signals of all attempts, and releases their keys. Never rejects. */
-  abort(reason: unknown): Promise<unknown>
-}
 
 export interface IdempotentKeysOptions {
   /** For messages and metrics. */
@@ -101,6 +79,21 @@ export type IdempotentAnswer<Response> =
 interface Done<Response> {
   readonly status: 'executed' | 'replayed'
   readonly response: Response
+}
+
+/** One call of `run`, through all its tries to claim the key. */
+interface KeyCall {
+  readonly key: string
+  readonly keyRequest: KeyRequest
+  /** The monotonic end of `waitMs`. */
+  readonly untilMs: number
+  readonly work: (attempt: KeyAttempt) => Promise<unknown>
+  readonly endTurn: EndTurn
+  /** The owners in its earlier claims that may have been written. No work runs under them. */
+  readonly unanswered: string[]
+  hasRun: boolean
+  /** The error of its last try, if the store was unavailable. */
+  outage: unknown
 }
 
 /** A new attempt, the stored response, or `undefined` if another attempt is in progress. */
@@ -149,86 +142,153 @@ async function releaseKey(
   }
 }
 
-export function createIdempotentKeys(
-  runtime: Runtime,
-  records: RecordStore,
-  options: IdempotentKeysOptions,
-): IdempotentKeys {
-  const { clock, timers, random } = runtime
-  const { name, observer = silentObserver, holdMs, retainMs, track = (turn) => turn() } = options
-  const { values = createSerializer(`a value of idempotency "${name}"`) } = options
-  const { conversion } = options
-  const heartbeats = trackOutage(
-    { runtime, observer },
-    { task: `heartbeat of idempotency "${name}"` },
-  )
-  const claims = trackOutage({ runtime, observer }, { task: `claim of idempotency "${name}"` })
-  const settings: KeySettings = {
-    runtime,
-    records,
-    space: keySpace,
-    holdMs,
-    retainMs,
-    values,
-    outage: heartbeats,
-  }
-  const attemptOptions = { ...options, values }
-  const running = new Set<KeyAttempt>()
+/**
+ * Guaranteed: at most one response is stored for a key, and every caller gets it. After a takeover, the old owner's response
+ * is rejected. Not guaranteed: that the work runs once. If its owner crashes or is paused beyond `holdMs`, the work restarts
+ * from its last saved progress. Keys expire after `retainMs`.
+ */
+export class IdempotentKeys {
+  readonly #runtime: Runtime
+  readonly #records: RecordStore
+  readonly #options: IdempotentKeysOptions
+  readonly #observer: Observer
+  readonly #track: NonNullable<IdempotentKeysOptions['track']>
+  readonly #values: Serializer
+  readonly #claimOutage: Outage
+  readonly #settings: KeySettings
+  readonly #attemptOptions: AttemptOptions
+  readonly #running = new Set<KeyAttempt>()
   /** Notifies local waiters when an attempt in this process ends. */
-  const ended = topicSubscribers()
-  const takePollTurn = createPollTurns(timers)
-  let isHeartbeatScheduled = false
+  readonly #ended = topicSubscribers()
+  readonly #takePollTurn: TakeTurn
+  #isHeartbeatScheduled = false
   /** No lease can expire before this monotonic time. */
-  let nextExpiryMs = 0
+  #nextExpiryMs = 0
+
+  constructor(runtime: Runtime, records: RecordStore, options: IdempotentKeysOptions) {
+    this.#runtime = runtime
+    this.#records = records
+    this.#options = options
+    const { timers } = runtime
+    const { name, observer = silentObserver, holdMs, retainMs, track = (turn) => turn() } = options
+    this.#observer = observer
+    this.#track = track
+    const { values = createSerializer(`a value of idempotency "${name}"`) } = options
+    this.#values = values
+    const context = { runtime, observer }
+    const heartbeats = trackOutage(context, { task: `heartbeat of idempotency "${name}"` })
+    this.#claimOutage = trackOutage(context, { task: `claim of idempotency "${name}"` })
+    this.#settings = {
+      runtime,
+      records,
+      space: keySpace,
+      holdMs,
+      retainMs,
+      values,
+      outage: heartbeats,
+    }
+    this.#attemptOptions = { ...options, values }
+    this.#takePollTurn = createPollTurns(timers)
+  }
+
+  /**
+   * Errors from `work` pass through, with the outcome `unknown` unless they are refusals. A refusal or an error about the
+   * request is stored, and thrown again with the same code for every repeat. Any other error releases the key at once.
+   * @throws {KeyReusedError} the key was used with a different request.
+   */
+  async run<Response>(
+    key: string,
+    keyRequest: KeyRequest,
+    work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
+  ): Promise<IdempotentAnswer<Response>> {
+    const { request, waitMs, signal } = keyRequest
+    const untilMs = this.#runtime.clock.monotonicMs() + waitMs
+    // Another request with this id waits behind nobody, because it must learn of `id-reused` at once.
+    const turn = waitMs === 0 ? noTurn : this.#takePollTurn(`${request} ${key}`, waitMs, signal)
+    const endTurn = turn instanceof Promise ? await turn : turn
+    const call: KeyCall = {
+      key,
+      keyRequest,
+      untilMs,
+      work,
+      endTurn,
+      unanswered: [],
+      hasRun: false,
+      outage: undefined,
+    }
+    const result = await this.#runOrWait(call).catch((error: unknown) => {
+      endTurn(false)
+      // Once the work has begun, no single call's error proves that the request had no effect.
+      throw call.hasRun ? withUnknownOutcome(error) : error
+    })
+    endTurn(result !== undefined)
+    if (result === undefined)
+      return { status: 'in-progress', retryAfterMs: Math.min(this.#options.holdMs, 1_000) }
+    const { status, response, error } = result
+    if (error !== undefined) throw error
+    return { status, response: decodeResponse(response, this.#values) }
+  }
+
+  /** Whether a call has claimed the key. */
+  async has(key: string): Promise<boolean> {
+    return (await this.#records.get(keySpace, key).catch(throwReadError)) !== undefined
+  }
+
+  /** Aborts the signals of all attempts, and releases their keys. Never rejects. */
+  abort(reason: unknown): Promise<unknown> {
+    const attempts = [...this.#running]
+    this.#running.clear()
+    for (const attempt of attempts) attempt.abort(reason)
+    // If a release fails, the lease expires.
+    return Promise.allSettled(attempts.map((attempt) => attempt.release()))
+  }
 
   /** All attempts share one timer, because most end before they need a heartbeat. */
-  function scheduleHeartbeats(): void {
-    if (isHeartbeatScheduled || running.size === 0) return
-    isHeartbeatScheduled = true
+  #scheduleHeartbeats(): void {
+    if (this.#isHeartbeatScheduled || this.#running.size === 0) return
+    this.#isHeartbeatScheduled = true
     const tick = (): void => {
-      isHeartbeatScheduled = false
-      for (const attempt of running) attempt.heartbeatIfDue()
-      scheduleHeartbeats()
+      this.#isHeartbeatScheduled = false
+      for (const attempt of this.#running) attempt.heartbeatIfDue()
+      this.#scheduleHeartbeats()
     }
-    timers.schedule(heartbeatCheckMs(holdMs), tick, { background: true })
+    this.#runtime.timers.schedule(heartbeatCheckMs(this.#options.holdMs), tick, {
+      background: true,
+    })
   }
 
   /**
    * Releases keys whose owner has missed its heartbeats.
    * @returns `false` if there were none.
    */
-  async function reclaimExpired(): Promise<boolean> {
-    const nowMs = clock.monotonicMs()
-    if (nowMs < nextExpiryMs) return false
-    const { records: expired, nextInMs = holdMs } = await records.take(keySpace, {
+  async #reclaimExpired(): Promise<boolean> {
+    const { holdMs } = this.#options
+    const nowMs = this.#runtime.clock.monotonicMs()
+    if (nowMs < this.#nextExpiryMs) return false
+    const { records: expired, nextInMs = holdMs } = await this.#records.take(keySpace, {
       limit: reclaimBatchMax,
       holdMs,
     })
-    if (expired.length === 0) nextExpiryMs = nowMs + Math.min(nextInMs, holdMs)
-    await Promise.all(expired.map((record) => releaseKey(records, record)))
+    if (expired.length === 0) this.#nextExpiryMs = nowMs + Math.min(nextInMs, holdMs)
+    await Promise.all(expired.map((record) => releaseKey(this.#records, record)))
     return expired.length > 0
   }
 
-  /**
-   * Claims the key if it is new or released. A new key takes one write.
-   * @param unanswered the owners in this call's earlier claims that may have been written. No work runs under them.
-   */
-  async function claim(
-    key: string,
-    keyRequest: KeyRequest,
-    isFirst: boolean,
-    unanswered: string[],
-  ): Promise<ClaimResult> {
+  /** Claims the key if it is new or released. A new key takes one write. */
+  async #claim({ key, keyRequest, unanswered }: KeyCall, isFirst: boolean): Promise<ClaimResult> {
+    const { conversion, holdMs } = this.#options
+    const { random, clock } = this.#runtime
     if (conversion !== undefined && !conversion.current) await conversion()
-    let stored = isFirst ? undefined : await records.get(keySpace, key)
+    let stored = isFirst ? undefined : await this.#records.get(keySpace, key)
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = stored && decodeKey(key, stored.value)
       if (before !== undefined) requireSameRequest(key, keyRequest, before)
       if (before?.answer !== undefined) return { response: before.answer }
       const isOwn = before?.owner !== undefined && unanswered.includes(before.owner)
       if (before?.owner !== undefined && !isOwn) {
-        if (!(await reclaimExpired())) return undefined
-        stored = await records.get(keySpace, key)
+        const hasReclaimed = await this.#reclaimExpired()
+        if (!hasReclaimed) return undefined
+        stored = await this.#records.get(keySpace, key)
         continue
       }
       const owner = random.id('idempotent-attempt')
@@ -243,17 +303,17 @@ export function createIdempotentKeys(
       }
       const sentMs = clock.monotonicMs()
       unanswered.push(owner)
-      const put = await putOrFind(records, {
+      const put = await putOrFind(this.#records, {
         space: keySpace,
         key,
         value: encodeKey(record),
         expected: stored?.version ?? 'absent',
         dueInMs: holdMs,
-        expiresInMs: openExpiryMs(settings),
+        expiresInMs: openExpiryMs(this.#settings),
       })
       unanswered.pop()
       if ('version' in put) {
-        return { attempt: createKeyAttempt(settings, key, record, put.version, sentMs) }
+        return { attempt: new KeyAttempt(this.#settings, key, record, put.version, sentMs) }
       }
       stored = put.found
     }
@@ -264,68 +324,24 @@ export function createIdempotentKeys(
    * Waits until a local attempt at the key ends, or for `pauseMs`.
    * @throws {CancelledError}
    */
-  async function waitForChange(key: string, pauseMs: number, signal?: AbortSignal): Promise<void> {
-    const changes = notifier(timers)
-    const stopListening = ended.add(key, changes.notify)
+  async #waitForChange(key: string, pauseMs: number, signal?: AbortSignal): Promise<void> {
+    const changes = notifier(this.#runtime.timers)
+    const stopListening = this.#ended.add(key, changes.notify)
     await changes.wait({ timeoutMs: pauseMs, signal })
     stopListening()
     if (signal?.aborted) throw new CancelledError('the wait was aborted', { cause: signal.reason })
   }
 
-  /** @param onWork is called before the work runs. */
-  async function runOrWait<Response>(
-    key: string,
-    keyRequest: KeyRequest,
-    untilMs: number,
-    work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-    onWork: () => void,
-  ): Promise<AttemptResult | undefined> {
-    const { waitMs, signal } = keyRequest
-    const unanswered: string[] = []
-    let failure: unknown
-
-    async function takeTurn(
-      isFirst: boolean,
-    ): Promise<AttemptResult | typeof superseded | undefined> {
-      let claimed: ClaimResult
-      try {
-        const limit = {
-          ...claimLimit(name, keyRequest, untilMs - clock.monotonicMs()),
-          undo: releaseLate,
-        }
-        claimed = await limitCall(runtime, limit, () => claim(key, keyRequest, isFirst, unanswered))
-        failure = undefined
-        claims.recovered()
-      } catch (error) {
-        if (waitMs === 0 || !isOutage(error)) throw error
-        failure = error
-        claims.failed(error)
-      }
-      if (claimed === undefined) return undefined
-      if ('response' in claimed) {
-        observer.count('idempotentReplays', { name })
-        return { status: 'replayed', response: claimed.response }
-      }
-      const { attempt } = claimed
-      const { attempts } = attempt.record
-      if (attempts > 1) observer.event('idempotentTakeover', { name, attempts })
-      running.add(attempt)
-      onWork()
-      scheduleHeartbeats()
-      const done = await runAttempt(attemptOptions, key, attempt, work).finally(() => {
-        running.delete(attempt)
-        ended.notify(key)
-      })
-      if (done === superseded) observer.event('idempotentAttemptLost', { name, attempts })
-      return done
-    }
-
+  /** @returns `undefined` if another attempt is still in progress after `waitMs`. */
+  async #runOrWait(call: KeyCall): Promise<AttemptResult | undefined> {
+    const { clock, random } = this.#runtime
+    const { key, untilMs } = call
     for (let polls = 1; ; polls += 1) {
-      const done = await track(() => takeTurn(polls === 1))
+      const done = await this.#track(() => this.#takeTurn(call, polls === 1))
       if (done === superseded) continue
       if (done !== undefined) return done
       const remainingMs = untilMs - clock.monotonicMs()
-      if (remainingMs <= 0 && failure !== undefined) throw failure
+      if (remainingMs <= 0 && call.outage !== undefined) throw call.outage
       if (remainingMs <= 0) return undefined
       const pauseMs = withJitterMs(
         exponentialMs(pollBackoff, polls),
@@ -333,40 +349,48 @@ export function createIdempotentKeys(
         random,
         'idempotency-poll',
       )
-      await waitForChange(key, Math.min(remainingMs, pauseMs), signal)
+      await this.#waitForChange(key, Math.min(remainingMs, pauseMs), call.keyRequest.signal)
     }
   }
 
-  return {
-    async run(key, keyRequest, work) {
-      const { request, waitMs, signal } = keyRequest
-      const untilMs = clock.monotonicMs() + waitMs
-      // Another request with this id waits behind nobody, because it must learn of `id-reused` at once.
-      const turn = waitMs === 0 ? noTurn : takePollTurn(`${request} ${key}`, waitMs, signal)
-      const endTurn = turn instanceof Promise ? await turn : turn
-      let hasRun = false
-      const result = await runOrWait(key, keyRequest, untilMs, work, () => {
-        hasRun = true
-        endTurn(false)
-      }).catch((error: unknown) => {
-        endTurn(false)
-        // Once the work has begun, no single call's error proves that the request had no effect.
-        throw hasRun ? withUnknownOutcome(error) : error
-      })
-      endTurn(result !== undefined)
-      if (result === undefined)
-        return { status: 'in-progress', retryAfterMs: Math.min(holdMs, 1_000) }
-      const { status, response, error } = result
-      if (error !== undefined) throw error
-      return { status, response: decodeResponse(response, values) }
-    },
-    has: async (key) => (await records.get(keySpace, key).catch(throwReadError)) !== undefined,
-    abort(reason) {
-      const attempts = [...running]
-      running.clear()
-      for (const attempt of attempts) attempt.abort(reason)
-      // If a release fails, the lease expires.
-      return Promise.allSettled(attempts.map((attempt) => attempt.release()))
-    },
+  /** Tries once to claim the key, and runs the work or replays its response. */
+  async #takeTurn(
+    call: KeyCall,
+    isFirst: boolean,
+  ): Promise<AttemptResult | typeof superseded | undefined> {
+    const { name } = this.#options
+    const { key, keyRequest, untilMs } = call
+    let claimed: ClaimResult
+    try {
+      const limit = {
+        ...claimLimit(name, keyRequest, untilMs - this.#runtime.clock.monotonicMs()),
+        undo: releaseLate,
+      }
+      claimed = await limitCall(this.#runtime, limit, () => this.#claim(call, isFirst))
+      call.outage = undefined
+      this.#claimOutage.recovered()
+    } catch (error) {
+      if (keyRequest.waitMs === 0 || !isOutage(error)) throw error
+      call.outage = error
+      this.#claimOutage.failed(error)
+    }
+    if (claimed === undefined) return undefined
+    if ('response' in claimed) {
+      this.#observer.count('idempotentReplays', { name })
+      return { status: 'replayed', response: claimed.response }
+    }
+    const { attempt } = claimed
+    const { attempts } = attempt.record
+    if (attempts > 1) this.#observer.event('idempotentTakeover', { name, attempts })
+    this.#running.add(attempt)
+    call.hasRun = true
+    call.endTurn(false)
+    this.#scheduleHeartbeats()
+    const done = await runAttempt(this.#attemptOptions, key, attempt, call.work).finally(() => {
+      this.#running.delete(attempt)
+      this.#ended.notify(key)
+    })
+    if (done === superseded) this.#observer.event('idempotentAttemptLost', { name, attempts })
+    return done
   }
 }

@@ -30,32 +30,6 @@ export interface KeySettings {
   readonly outage: Outage
 }
 
-export interface KeyAttempt {
-  readonly record: KeyRecord
-  /** Aborts when another attempt has taken over, or may. */
-  readonly signal: AbortSignal
-  /** Checks the local clock: `true` only while no other attempt can have begun. */
-  isHeld(): boolean
-  /** @throws {LeaseLostError} another attempt has taken over: stop. */
-  save(progress: unknown): Promise<void>
-  /**
-   * Stores the final response.
-   * @returns `false` if another attempt has taken over.
-   */
-  complete(response: StoredResponse): Promise<boolean>
-  /** Records the response that an earlier attempt has committed together with its effect. */
-  onEarlierResponse(response: StoredResponse): void
-  readonly committed: StoredResponse | undefined
-  /**
-   * Releases the key for the next attempt.
-   * @returns `false` if another attempt has taken over.
-   */
-  release(): Promise<boolean>
-  /** Sends a heartbeat if one is due, or aborts if the lease is about to expire. Call it every `heartbeatCheckMs`. */
-  heartbeatIfDue(): void
-  abort(reason: unknown): void
-}
-
 const triesMax = 5
 
 /** With a sixth of the lease, a heartbeat is sent before half of it is over, and has a third of it to arrive. */
@@ -89,125 +63,159 @@ export async function putOrFind(
   }
 }
 
-/**
- * @param version the version of the write that claimed the key.
- * @param sentMs when that write was sent.
- */
-export function createKeyAttempt(
-  settings: KeySettings,
-  key: string,
-  record: KeyRecord,
-  version: bigint,
-  sentMs: number,
-): KeyAttempt {
-  const { runtime, records, space, holdMs, retainMs } = settings
-  const { clock, tasks } = runtime
-  const renewal = { dueInMs: holdMs, expiresInMs: openExpiryMs(settings) }
-  const { request, exact, attempts, attemptId } = record
-  let text = encodeKey(record)
-  let current = version
-  let renewedAtMs = sentMs
-  let isRenewing = false
-  let hasEnded = false
-  let isCompleted = false
+export class KeyAttempt {
+  readonly record: KeyRecord
+  /** The response that an earlier attempt has committed together with its effect. */
+  committed: StoredResponse | undefined
+  readonly #settings: KeySettings
+  readonly #key: string
+  readonly #renewal: Partial<RecordWrite>
+  /** The stored value, which identifies this attempt. */
+  #text: string
+  #currentVersion: bigint
+  #renewedAtMs: number
+  #isRenewing = false
+  /** It has been completed or released. */
+  #hasEnded = false
+  #isCompleted = false
   /** Created lazily, because most work never reads the signal. */
-  let controller: AbortController | undefined
-  let reason: unknown
-  let last: Promise<unknown> = Promise.resolve()
+  #controller: AbortController | undefined
+  #reason: unknown
+  #lastWrite: Promise<unknown> = Promise.resolve()
 
-  function abort(cause: unknown): void {
-    reason ??= cause
-    controller?.abort(reason)
+  /**
+   * @param version the version of the write that claimed the key.
+   * @param sentMs when that write was sent.
+   */
+  constructor(
+    settings: KeySettings,
+    key: string,
+    record: KeyRecord,
+    version: bigint,
+    sentMs: number,
+  ) {
+    this.#settings = settings
+    this.#key = key
+    this.record = record
+    const { holdMs } = settings
+    this.#renewal = { dueInMs: holdMs, expiresInMs: openExpiryMs(settings) }
+    this.#text = encodeKey(record)
+    this.#currentVersion = version
+    this.#renewedAtMs = sentMs
   }
 
-  function markLost(): false {
-    abort(new LeaseLostError(`another attempt at "${key}" has begun, or may have`))
+  /** Aborts when another attempt has taken over, or may. */
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      if (this.#reason !== undefined) this.#controller.abort(this.#reason)
+    }
+    return this.#controller.signal
+  }
+
+  /** Checks the local clock: `true` only while no other attempt can have begun. */
+  isHeld(): boolean {
+    if (this.#hasEnded || this.#reason !== undefined) return false
+    const { runtime, holdMs } = this.#settings
+    return runtime.clock.monotonicMs() - this.#renewedAtMs < holdMs * (1 - leaseDriftMargin)
+  }
+
+  /** @throws {LeaseLostError} another attempt has taken over: stop. */
+  async save(progress: unknown): Promise<void> {
+    if (this.#hasEnded && this.#reason !== undefined) throw this.#reason
+    const encoded = encodeProgress(this.#key, progress, this.#settings.values)
+    const value = encodeKey({ ...this.record, saved: encoded })
+    const isStored = await this.#enqueueWrite({ value, ...this.#renewal })
+    if (!isStored) throw this.#reason
+  }
+
+  /**
+   * Stores the final response.
+   * @returns `false` if another attempt has taken over.
+   */
+  complete(response: StoredResponse): Promise<boolean> {
+    const { request, exact, attempts } = this.record
+    this.#isCompleted = true
+    this.#hasEnded = true
+    const value = encodeKey({ request, exact, attempts, answer: response })
+    return this.#enqueueWrite({ value, dueInMs: 'never', expiresInMs: this.#settings.retainMs })
+  }
+
+  /**
+   * Releases the key for the next attempt.
+   * @returns `false` if another attempt has taken over.
+   */
+  async release(): Promise<boolean> {
+    const { request, exact, attempts, attemptId } = this.record
+    // A stop may release it too, and must not replace its response or its progress.
+    this.#hasEnded = true
+    await this.#lastWrite
+    if (this.#isCompleted) return true
+    const { saved } = decodeKey(this.#key, this.#text)
+    const value = encodeKey({ request, exact, attempts, saved, attemptId })
+    return this.#enqueueWrite({ value, dueInMs: 'never', expiresInMs: this.#settings.retainMs })
+  }
+
+  /** Sends a heartbeat if one is due, or aborts if the lease is about to expire. Call it every `heartbeatCheckMs`. */
+  heartbeatIfDue(): void {
+    const { clock, tasks } = this.#settings.runtime
+    const { holdMs } = this.#settings
+    const ageMs = clock.monotonicMs() - this.#renewedAtMs
+    // The lease could expire before the next check.
+    if (ageMs + heartbeatCheckMs(holdMs) > holdMs * (1 - leaseDriftMargin)) this.#markLost()
+    else if (ageMs >= holdMs / 4 && !this.#isRenewing)
+      tasks.spawn('idempotency-sign-of-life', () => this.#renew())
+  }
+
+  abort(cause: unknown): void {
+    this.#reason ??= cause
+    this.#controller?.abort(this.#reason)
+  }
+
+  #markLost(): false {
+    this.abort(new LeaseLostError(`another attempt at "${this.#key}" has begun, or may have`))
     return false
   }
 
-  async function write(change: Partial<RecordWrite>): Promise<boolean> {
+  async #write(change: Partial<RecordWrite>): Promise<boolean> {
+    const { records, space } = this.#settings
     for (let tries = 0; tries < triesMax; tries += 1) {
-      const startMs = clock.monotonicMs()
-      const put = await putOrFind(records, { space, key, expected: current, ...change })
-      settings.outage.recovered()
+      const startMs = this.#settings.runtime.clock.monotonicMs()
+      const put = await putOrFind(records, {
+        space,
+        key: this.#key,
+        expected: this.#currentVersion,
+        ...change,
+      })
+      this.#settings.outage.recovered()
       if ('version' in put) {
-        current = put.version
-        text = change.value ?? text
-        renewedAtMs = startMs
+        this.#currentVersion = put.version
+        this.#text = change.value ?? this.#text
+        this.#renewedAtMs = startMs
         return true
       }
-      if (put.found?.value !== text) return markLost()
+      if (put.found?.value !== this.#text) return this.#markLost()
       // Only the version has changed, through a scan for expired attempts or a late heartbeat.
-      current = put.found.version
+      this.#currentVersion = put.found.version
     }
-    return markLost()
+    return this.#markLost()
   }
 
   /** Writes are serialized, because each needs the version of the previous one. */
-  function enqueueWrite(change: Partial<RecordWrite>): Promise<boolean> {
-    const next = last.then(() => write(change))
-    last = next.catch(() => {}) // its caller gets the failure
+  #enqueueWrite(change: Partial<RecordWrite>): Promise<boolean> {
+    const next = this.#lastWrite.then(() => this.#write(change))
+    this.#lastWrite = next.catch(() => {}) // its caller gets the failure
     return next
   }
 
-  async function renew(): Promise<void> {
-    isRenewing = true
+  async #renew(): Promise<void> {
+    this.#isRenewing = true
     try {
-      await settings.outage.track(enqueueWrite(renewal))
+      await this.#settings.outage.track(this.#enqueueWrite(this.#renewal))
     } catch {
       // `track` has reported it, and the next check tries again.
     } finally {
-      isRenewing = false
+      this.#isRenewing = false
     }
-  }
-
-  let committed: KeyAttempt['committed']
-  return {
-    record,
-    get committed() {
-      return committed
-    },
-    onEarlierResponse(response) {
-      committed = response
-    },
-    get signal() {
-      if (controller === undefined) {
-        controller = new AbortController()
-        if (reason !== undefined) controller.abort(reason)
-      }
-      return controller.signal
-    },
-    isHeld: () =>
-      !hasEnded &&
-      reason === undefined &&
-      clock.monotonicMs() - renewedAtMs < holdMs * (1 - leaseDriftMargin),
-    async save(progress) {
-      if (hasEnded && reason !== undefined) throw reason
-      const encoded = encodeProgress(key, progress, settings.values)
-      const value = encodeKey({ ...record, saved: encoded })
-      if (!(await enqueueWrite({ value, ...renewal }))) throw reason
-    },
-    complete(response) {
-      isCompleted = true
-      hasEnded = true
-      const value = encodeKey({ request, exact, attempts, answer: response })
-      return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
-    },
-    async release() {
-      // A stop may release it too, and must not replace its response or its progress.
-      hasEnded = true
-      await last
-      if (isCompleted) return true
-      const { saved } = decodeKey(key, text)
-      const value = encodeKey({ request, exact, attempts, saved, attemptId })
-      return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
-    },
-    heartbeatIfDue() {
-      const ageMs = clock.monotonicMs() - renewedAtMs
-      // The lease could expire before the next check.
-      if (ageMs + heartbeatCheckMs(holdMs) > holdMs * (1 - leaseDriftMargin)) markLost()
-      else if (ageMs >= holdMs / 4 && !isRenewing) tasks.spawn('idempotency-sign-of-life', renew)
-    },
-    abort,
   }
 }

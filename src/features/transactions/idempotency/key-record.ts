@@ -102,10 +102,8 @@ const requestCodes: readonly string[] = ['invalid-argument', 'schema-mismatch', 
 export function isStorableError(error: unknown): error is HoldfastError {
   if (!isHoldfastError(error)) return false
   const { code, cause } = error
-  return (
-    code === 'refused' ||
-    (innerOutcomeOf(error) === 'invalid' && requestCodes.includes(code) && cause === undefined)
-  )
+  if (code === 'refused') return true
+  return innerOutcomeOf(error) === 'invalid' && requestCodes.includes(code) && cause === undefined
 }
 
 /** The response as every repeat will get it. The work is done, so what cannot be stored must not make it run again. */
@@ -136,10 +134,11 @@ function encodeValue(value: unknown, values: Serializer, lengthMax: number): unk
 export function encodeError(error: HoldfastError): StoredResponse {
   const { code } = error
   const message = shorten(error.message, errorLengthMax)
-  const doubt =
-    isRefusal(error) && error.outcome === 'unknown' ? ({ isInDoubt: true } as const) : {}
-  const details = isRefusal(error) ? boundedDetails(error, errorLengthMax) : {}
-  return { kind: 'error', code, message, ...doubt, ...details }
+  if (!isRefusal(error)) return { kind: 'error', code, message }
+  const details = boundedDetails(error, errorLengthMax)
+  if (error.outcome === 'unknown')
+    return { kind: 'error', code, message, isInDoubt: true, ...details }
+  return { kind: 'error', code, message, ...details }
 }
 
 /** @throws {InvalidArgumentError} it cannot be stored, or is too long. */

@@ -58,9 +58,8 @@ async function convert(node: HoldfastNode, records: RecordStore): Promise<void> 
     for await (const page of pagesFrom(records, first)) {
       const writes: Promise<void>[] = []
       for (const copy of page.filter(isOperationKey).map(toCopy)) {
-        const times: KeyTimes | undefined = Object(node.findPart('idempotency', copy.name))[
-          keyTimes
-        ]
+        const idempotency = node.findPart('idempotency', copy.name)
+        const times: KeyTimes | undefined = Object(idempotency)[keyTimes]
         if (times === undefined) missing.add(copy.name)
         else writes.push(store(records, copy, times))
       }
@@ -116,9 +115,9 @@ interface Copy {
 function toCopy({ key, value }: StoredRecord): Copy {
   const stored = decodeKey(key, value)
   const [operation, fingerprint] = JSON.parse(stored.request) as [string, string]
-  const [name, id] = key.startsWith(noTenant)
-    ? [operation, key.slice(noTenant.length)]
-    : [`${operation}/tenants`, key]
+  const hasTenant = !key.startsWith(noTenant)
+  const name = hasTenant ? `${operation}/tenants` : operation
+  const id = hasTenant ? key : key.slice(noTenant.length)
   const request = sha256Hex(JSON.stringify(fingerprint))
   const attemptId = stored.answer === undefined ? key : undefined
   return { name, key: keyPrefixOf(name) + id, record: { ...stored, request, attemptId } }

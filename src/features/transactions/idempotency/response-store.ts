@@ -70,6 +70,7 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
   })
   /** Attempts that have called `keep`. */
   const keeping = new WeakSet<KeyAttempt>()
+  /** Otherwise the node's database may have nothing to do with this idempotency. */
   let isUsed = database !== undefined
   let isCleaning = false
 
@@ -103,11 +104,12 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
     return { id: `${namespace}/${id}`, request, forgetAtMs, encryption }
   }
 
-  function leasedRow(id: string, { record: { request }, isHeld }: KeyAttempt): LeasedRow {
+  function leasedRow(id: string, attempt: KeyAttempt): LeasedRow {
+    const { request } = attempt.record
     const holder = {
       context: node,
       ttlMs,
-      isHeld,
+      isHeld: () => attempt.isHeld(),
       store: () => (database ? store() : databaseOf(node)),
     }
     return {
@@ -153,7 +155,9 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
       if (database === undefined && !node.hasEngine('database')) throw otherDatabaseError()
       isUsed = true
       keeping.add(attempt)
-      const { onEarlierResponse } = attempt
+      const onEarlierResponse = (earlier: StoredResponse): void => {
+        attempt.committed = earlier
+      }
       const row = {
         ...rowFor(id, attempt),
         onEarlierResponse,
@@ -168,6 +172,7 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
     },
     async settle(id, attempt, response) {
       const hasKept = keeping.has(attempt)
+      // Its own row shows that no other attempt has committed.
       if (hasKept && response.kind === 'response') return undefined
       if (!hasKept && attempt.record.attempts === 1) {
         // The engine of the keys may have lost an earlier attempt.

@@ -195,5 +195,6 @@ export async function deleteExpiredResponses(
     condition: 'forget_at < ?',
     values: [Math.round(nowMs)],
   }
-  while (await deleteExpired(database, expired));
+  let hasMore = true
+  while (hasMore) hasMore = await deleteExpired(database, expired)
 }

@@ -89,12 +89,13 @@ export async function runAttempt<Response>(
   try {
     result = await executeOrReplay(options, key, attempt, work)
   } catch (error) {
-    if (await attempt.release().catch(ignoreStoreError)) throw error
+    const isReleased = await attempt.release().catch(ignoreStoreError)
+    if (isReleased) throw error
     return superseded
   }
   const { response } = result
-  if (!(await attempt.complete(response))) return superseded
-  return result
+  const isStored = await attempt.complete(response)
+  return isStored ? result : superseded
 }
 
 /** If the key cannot be released, its lease expires. */

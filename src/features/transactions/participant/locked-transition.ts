@@ -31,7 +31,7 @@ export interface MarkerOps {
 }
 
 /** Precedes the reason of a refusal whose outcome is unknown. JSON ignores it. */
-const inDoubtPrefix = ' '
+const unknownOutcomePrefix = ' '
 
 /** A program may pass a function whose parameter has a default, which must still apply. */
 const withResult = (work: Work, result: string) => () =>
@@ -54,7 +54,7 @@ export function* runLockedTransition(
     const result = checkResponse(yield guarded(work))
     if (isRefusal(result)) {
       const reason = textOf(shorten(result.message, refusalLengthMax))
-      const prefix = result.outcome === 'unknown' ? inDoubtPrefix : ''
+      const prefix = result.outcome === 'unknown' ? unknownOutcomePrefix : ''
       yield change({ state: transition.ifRefused, result: prefix + reason })
       refused(result)
       return result
@@ -80,7 +80,7 @@ function* replayResult(
   const value = parseValue(String(result))
   if (state === 'refused') {
     const refusal = markAsParticipants(refuse(String(value ?? `"${id}" was refused`)))
-    return String(result).startsWith(inDoubtPrefix) ? withUnknownOutcome(refusal) : refusal
+    return String(result).startsWith(unknownOutcomePrefix) ? withUnknownOutcome(refusal) : refusal
   }
   yield onRepeat()
   return value

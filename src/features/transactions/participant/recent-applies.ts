@@ -20,13 +20,9 @@ export interface Apply {
 const appliesMax = 100
 
 class RecentApplies {
-  readonly #slots: Apply[]
-  #count: number
-
-  constructor() {
-    this.#slots = []
-    this.#count = 0
-  }
+  /** A ring buffer. */
+  readonly #slots: Apply[] = []
+  #count = 0;
 
   *add(runner: StatementRunner, apply: Apply): Generator<unknown, void> {
     const slot = this.#count % appliesMax

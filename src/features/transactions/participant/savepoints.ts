@@ -71,7 +71,9 @@ export async function withNestedCalls(tx: object, work: () => unknown): Promise<
 }
 
 export function runSync(steps: Steps): unknown {
-  for (let step = steps.next(); ; step = steps.next(step.value)) if (step.done) return step.value
+  let step = steps.next()
+  while (!step.done) step = steps.next(step.value)
+  return step.value
 }
 
 export async function runAsync(steps: Steps): Promise<unknown> {

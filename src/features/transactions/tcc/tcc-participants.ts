@@ -56,8 +56,10 @@ export function tccParticipants(steps: readonly TccHandlers[], round: Round): Pa
   return {
     async vote() {
       const tries: Promise<void>[] = []
-      for (const [index, { parallel }] of steps.entries())
-        tries.push(Promise.all(parallel ? [] : tries).then(() => voteStep(round, index, reserve)))
+      for (const [index, { parallel }] of steps.entries()) {
+        const earlier = Promise.all(parallel ? [] : tries)
+        tries.push(earlier.then(() => voteStep(round, index, reserve)))
+      }
       await Promise.all(tries)
     },
     resume: () => loadResults(round),

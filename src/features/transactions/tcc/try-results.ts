@@ -65,17 +65,18 @@ export async function addLateResults(
 ): Promise<void> {
   const { node, ownership, id } = round
   const { runtime, signal } = node
+  /** `false` while the results are needed, but the transaction is undecided or has an owner. */
   let isDone = false
 
   function reopen(document: DecisionDocument | undefined): DecisionDocument | undefined {
     const state = document?.state as CommitState | null | undefined
     isDone = true
     if (!document || !state || state.xid !== round.state.xid || state.mixed) return undefined
-    const steps = state.steps.map((step, index) =>
-      results.has(index) && !hasResult(step) && step.status !== 'skipped'
-        ? { ...step, status: 'prepared', doubt: true, result: results.get(index) }
-        : step,
-    )
+    const steps = state.steps.map((step, index) => {
+      const isLate = results.has(index) && !hasResult(step)
+      if (!isLate || step.status === 'skipped') return step
+      return { ...step, status: 'prepared', doubt: true, result: results.get(index) }
+    })
     if (steps.every((step, index) => step === state.steps[index])) return undefined
     // Its steps would be cancelled without their input.
     if (isDiscarded(document)) throw discardedError(`TCC "${state.name}"`, id)

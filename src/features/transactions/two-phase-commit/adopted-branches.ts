@@ -8,25 +8,24 @@ import type { BranchOutcome } from '../../../core/ports/database-store.ts'
 import { embedText } from '../../../core/values/json/embedded.ts'
 import type { CommitPlan, Participants, StepStore } from '../coordinator/protocol.ts'
 import type { Round } from '../coordinator/round.ts'
-import { type BranchState, isDeclared } from '../coordinator/state.ts'
+import { type BranchState, isLocal } from '../coordinator/state.ts'
 import { branchPrefix, branchSuffix, labelOf } from './resources.ts'
-import { agree, hasCommitted, hasMoved, probeBranch } from './termination.ts'
+import { agree, hasCommitted, hasMoved, hasTrace, probeBranch } from './termination.ts'
 
 export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]): Participants {
   const { state, node } = round
   const key = branchPrefix(node.namespace, state.name, state.version) + state.xid
-  const local = state.steps.filter((step) => isDeclared(step) && step.address === undefined)
+  const local = state.steps.filter(isLocal)
   const keyOf = (step: BranchState) => key + branchSuffix(state, local.indexOf(step))
   const stores = plans.flatMap(({ protocol }) => protocol.stores?.() ?? [])
-  const last =
-    state.way === 'two-phase commit' && state.arbiter !== undefined ? local.at(-1) : undefined
+  const hasLastResource = state.way === 'two-phase commit' && state.arbiter !== undefined
+  const lastResource = hasLastResource ? local.at(-1) : undefined
 
   async function holds(store: StepStore, step: BranchState): Promise<boolean> {
-    // In this order, because a branch that ends meanwhile leaves its marker.
-    if (store.prepares && (await store.prepared()).some((id) => id.key === keyOf(step))) return true
-    if (step === last && !store.prepares && (await store.read?.('identity')) === state.arbiter)
-      return true
-    const isLast = !store.prepares && step === local.at(-1)
+    if (store.prepares) return hasTrace(store, keyOf(step))
+    if (step === lastResource && (await store.read?.('identity')) === state.arbiter) return true
+    // The last step records the decision, under the key of the whole transaction.
+    const isLast = step === local.at(-1)
     return (await store.read?.(isLast ? key : keyOf(step))) !== undefined
   }
 
@@ -48,6 +47,7 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
     throw new ConfigurationError(reason)
   }
 
+  /** Asks all databases at once. @param otherwise for a branch that none of them holds. */
   function locate(step: BranchState, otherwise?: StepStore): Promise<StepStore> {
     const searches = stores.map(async (store) =>
       (await holds(store, step)) ? store : Promise.reject(),
@@ -60,12 +60,12 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
   }
 
   async function propose(outcome: BranchOutcome): Promise<BranchOutcome> {
-    if (last === undefined)
+    if (lastResource === undefined)
       return agree(await Promise.all(local.map((step) => locate(step))), key, outcome)
-    const note = await (await locate(last)).note(key, 'rolled-back')
+    const note = await (await locate(lastResource)).note(key, 'rolled-back')
     if (note === 'rolled-back') return note
-    last.result = embedText(node.encryption.decrypt(note, ['branch', key]))
-    last.status = 'done'
+    lastResource.result = embedText(node.encryption.decrypt(note, ['branch', key]))
+    lastResource.status = 'done'
     return 'committed'
   }
 
@@ -76,10 +76,8 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
       Promise.all(stores.map((store) => probeBranch(store, keyOf(step)))),
     )
     const isPrepared = (await Promise.all(anywhere)).map((found) => found.includes('prepared'))
-    return (
-      isPrepared.every(Boolean) ||
-      (await Promise.all(named)).some((found, at) => found === 'absent' && !isPrepared[at])
-    )
+    if (isPrepared.every(Boolean)) return true
+    return (await Promise.all(named)).some((found, at) => found === 'absent' && !isPrepared[at])
   }
 
   return {
@@ -92,7 +90,7 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
       ),
     async finish(index, outcome) {
       const step = round.step(index)
-      if (step === last) return outcome
+      if (step === lastResource) return outcome
       if (!local.includes(step)) return block(step)
       const mayLackTrace = outcome === 'rolled-back' && step.status !== 'prepared'
       const named = mayLackTrace ? storeOfSameName(step) : undefined

@@ -54,15 +54,14 @@ export function branchParticipants(resources: Resources, round: Round): Particip
     const { store } = resources.preparing[positionOf(index)] as Resource<BranchStore<unknown>>
     const { branch, isIdle = false, mayBePrepared = true } = open.get(index) ?? {}
     if (branch?.hasEnded?.()) round.markEndedByStep(index)
-    // If this fails, `store.finish` below tries on another connection, and its failure is reported.
-    if (
-      isIdle &&
-      (await branch?.finish(outcome).then(
-        () => true,
-        () => false,
-      ))
-    )
-      return outcome
+    if (isIdle && branch !== undefined) {
+      try {
+        await branch.finish(outcome)
+        return outcome
+      } catch {
+        // `store.finish` below tries on another connection, and its failure is reported.
+      }
+    }
     branch?.abandon()
     const step = round.step(index)
     if (mayBePrepared && (await hasMoved(step, store, idOf(index).key))) {
@@ -110,14 +109,12 @@ function findCommit(
     .map((store, at) => [store, key + branchSuffix(state, at)] as const)
   return hasCommitted(
     [...branches, ...branches.map(([store]) => [store, key] as const)],
-    async () => {
+    async function isRuledOut() {
       const found = await Promise.all(branches.map((branch) => probeBranch(...branch)))
       if (found.includes('absent')) return true
       // Votes fail in every outage, so they wait only if a branch shows that there was an earlier one.
-      return (
-        ownPositions !== undefined &&
-        found.every((one, at) => one !== 'prepared' || ownPositions.includes(at))
-      )
+      if (ownPositions === undefined) return false
+      return found.every((one, at) => one !== 'prepared' || ownPositions.includes(at))
     },
   )
 }

@@ -43,7 +43,10 @@ export function createRecoveryScan(
   const isOwn = ({ id, xid }: SeenBranch) => id.key.startsWith(resources.keyOf(xid))
 
   async function findOwner(branch: SeenBranch, log: Decisions): Promise<void> {
-    if (branch.scansToSkip-- > 0) return
+    if (branch.scansToSkip > 0) {
+      branch.scansToSkip -= 1
+      return
+    }
     const search = branch.search ?? searchOwner(log, branch.id, isOwn(branch) ? name : undefined)
     branch.search = undefined // one that throws cannot continue
     for (let pages = 0; pages < pagesPerScan; pages += 1) {

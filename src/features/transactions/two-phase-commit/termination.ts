@@ -24,7 +24,9 @@ export async function hasCommitted(
   )
   const found = notes.filter((note) => note !== undefined)
   if (found.some((note) => note !== 'rolled-back' && note !== 'aborted')) return true
-  if (failures.length === 0 || found.length > 0 || (await isRuledOut())) return false
+  const isRolledBack = found.length > 0
+  if (isRolledBack || failures.length === 0) return false
+  if (await isRuledOut()) return false
   const [cause] = failures
   throw new OutcomeUnknownError(
     `the log has no decision, and a database that may have committed does not respond: ${errorText(cause)}`,
@@ -55,11 +57,17 @@ export async function hasMoved(
 ): Promise<boolean> {
   if (databaseId === undefined || databaseId === (await databaseIdOf(store))) return false
   // The id changes if the marker table is emptied, and at a failover of MySQL or MariaDB.
-  return (
-    !store.prepares ||
-    (!(await store.prepared()).some((id) => id.key === key) &&
-      (await store.read?.(key)) === undefined)
-  )
+  return !store.prepares || !(await hasTrace(store, key))
+}
+
+/** Whether the branch is prepared in this database, or has ended there. */
+export async function hasTrace(
+  store: Extract<StepStore, { prepares: true }>,
+  key: string,
+): Promise<boolean> {
+  // In this order, because a branch that ends meanwhile leaves its marker.
+  if ((await store.prepared()).some((id) => id.key === key)) return true
+  return (await store.read?.(key)) !== undefined
 }
 
 /**

@@ -8,10 +8,7 @@ import {
   UnavailableError,
 } from '../../../../src/core/errors/errors.ts'
 import type { RecordStore } from '../../../../src/core/ports/record-store.ts'
-import {
-  createIdempotentKeys,
-  type IdempotentKeys,
-} from '../../../../src/features/transactions/idempotency/idempotent-keys.ts'
+import { IdempotentKeys } from '../../../../src/features/transactions/idempotency/idempotent-keys.ts'
 import type { World } from '../../../../src/testing/simulator/world.ts'
 import { openUnreliableRecords } from '../../../scenarios/decision/unreliable-store.sim.ts'
 
@@ -23,7 +20,7 @@ function withKeys(
   body: (keys: IdempotentKeys, runtime: Runtime, world: World) => Promise<void>,
 ): Promise<void> {
   return inVirtualTime(async (world, runtime) => {
-    const keys = createIdempotentKeys(runtime, await openUnreliableRecords(runtime), options)
+    const keys = new IdempotentKeys(runtime, await openUnreliableRecords(runtime), options)
     await body(keys, runtime, world)
   })
 }
@@ -111,7 +108,7 @@ describe('cost', () => {
           return runtime.timers.schedule(...timer)
         },
       }
-      const keys = createIdempotentKeys({ ...runtime, timers }, counted, options)
+      const keys = new IdempotentKeys({ ...runtime, timers }, counted, options)
       const ids = Array.from({ length: 100 }, (_, index) => `k-${index}`)
       await Promise.all(ids.map((id) => keys.run(id, request, async () => 1)))
       expect(calls).toEqual({ put: 200, get: 0, take: 0, timers: 1 })
@@ -189,7 +186,7 @@ describe('an owner who goes away', () => {
     withKeys(async (keys, runtime, world) => {
       const events: unknown[] = []
       const sleeper = world.machine('machine').process('sleeper', async (own) => {
-        const mine = createIdempotentKeys(own, await openUnreliableRecords(own), options)
+        const mine = new IdempotentKeys(own, await openUnreliableRecords(own), options)
         const result = await mine.run('k', { ...request, waitMs: 1_000 }, async (attempt) => {
           await attempt.save({ charged: 'c-7' })
           await sleep(own.timers, 300)
@@ -214,7 +211,7 @@ describe('an owner who goes away', () => {
     withKeys(async (keys, runtime, world) => {
       const events: unknown[] = []
       const sleeper = world.machine('machine').process('sleeper', async (own) => {
-        const mine = createIdempotentKeys(own, await openUnreliableRecords(own), options)
+        const mine = new IdempotentKeys(own, await openUnreliableRecords(own), options)
         const result = await mine.run('k', { ...request, waitMs: 1_000 }, async (attempt) => {
           await sleep(own.timers, 300)
           await attempt.save('too late')
