@@ -118,7 +118,8 @@ function createBarrier(
 
   async function arriveAndWait(key: string, party: string, signal: AbortSignal): Promise<void> {
     const address = { space, key: scopedKey(name, key) }
-    const [records, leases] = [await node.port('records'), await node.port('leases')]
+    const records = await node.port('records')
+    const leases = await node.port('leases')
     const change = (next: (record: BarrierRecord) => BarrierRecord | undefined) =>
       changeRecord<BarrierRecord>(
         runtime,

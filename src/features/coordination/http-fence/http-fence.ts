@@ -22,7 +22,7 @@ import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { RecordStore } from '../../../core/ports/record-store.ts'
 import { requireDurableRecords, scopedKey } from '../ids/tool-part.ts'
 import { toKeyText, toStoredKey } from '../lock/key-path.ts'
-import { createKeyedLeases } from '../lock/keyed-leases.ts'
+import { KeyedLeases } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
 import { requireLeaseOptions, ttlMsDefault } from '../lock/options.ts'
 import { toPermit } from '../lock/permit.ts'
@@ -91,7 +91,7 @@ export function httpFence(
   const { ttlMs } = options
   const title = `fence "${name}"`
   return node.part('fence', name, { ttlMs }, () => {
-    const locks = createKeyedLeases(node, { kind: 'fence', name, options: { ttlMs } }, toPermit)
+    const locks = new KeyedLeases(node, { kind: 'fence', name, options: { ttlMs } }, toPermit)
     const part = createLeasePart(title, [locks])
 
     const handle: HttpFence['handle'] = async (key, request, next) => {

@@ -59,8 +59,8 @@ export async function recordAmount(
       if (existing.value === record.value) {
         if (isApplied) return undefined
         // The new version keeps the earlier call from deleting it, and it does not expire too early.
-        if ((await records.put({ ...record, expected: existing.version })) !== undefined)
-          return undefined
+        const renewed = await records.put({ ...record, expected: existing.version })
+        if (renewed !== undefined) return undefined
         continue
       }
       if (isApplied || waitedMs >= overlapMs) {

@@ -92,7 +92,8 @@ export function counter(node: HoldfastNode, name: string, options: CounterOption
 
 function createCounter(node: HoldfastNode, name: string, retainMs: number): Counter & Part {
   const calls = trackCalls(node, `the counter "${name}"`)
-  const [inKeyOrder, inIdOrder] = [orderByKey(), orderByKey()]
+  const inKeyOrder = orderByKey()
+  const inIdOrder = orderByKey()
   const subjects = {
     add: `add() of the counter "${name}"`,
     tryAdd: `tryAdd() of the counter "${name}"`,

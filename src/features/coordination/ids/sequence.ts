@@ -92,7 +92,9 @@ function createSequence(node: HoldfastNode, name: string, step: number): Sequenc
 
   async function reserveSegment(): Promise<void> {
     const records = await requireDurableRecords(node, title)
-    for (let [tries, behind] = [1, 0]; ; tries += 1) {
+    // How far the stored number must jump to pass `floor`.
+    let behind = 0
+    for (let tries = 1; ; tries += 1) {
       try {
         floor ??= BigInt((await records.get(space, floorKey))?.value ?? 0)
         // Enough for all who wait, since each segment wakes all of them.

@@ -24,8 +24,8 @@ export interface Acquisition extends LeaseSource {
 }
 
 const holdersShownMax = 5
-/** It is short, because a crashed holder of a gate blocks other waiters for this long. A lost gate only restarts the wait. */
-const gateTtlMs = 3_000
+/** It is short, because a crashed holder of a turnstile blocks other waiters for this long. A lost turnstile only restarts the wait. */
+const turnstileTtlMs = 3_000
 
 /** @param prefix of the definition's lease names. */
 export function createAcquisition(
@@ -64,22 +64,25 @@ export function createAcquisition(
         node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
     }
   })
-  const gates = createLeaseSource(node, subject, ({ capabilities }) => ({
-    ttlMs: Math.max(gateTtlMs, capabilities.ttlMinMs),
+  const turnstiles = createLeaseSource(node, subject, ({ capabilities }) => ({
+    ttlMs: Math.max(turnstileTtlMs, capabilities.ttlMinMs),
     fair: capabilities.line !== 'none',
   }))
   const isAffordable = isAsyncContextCheap || !node.isProduction
   const isWatched = isReentrant || (isAffordable && !definition.isBackground)
   const watched = (leases: LeaseSource, use: WatchedUse): Acquire =>
     isWatched
-      ? withDeadlockDetection(node, use, new Precedence(node, leases, gates))
+      ? withDeadlockDetection(node, use, new Precedence(node, leases, turnstiles))
       : leases.acquire
 
   let acquire = watched(source, definition)
   if (capacity > 1) {
-    const acquireGate = watched(gates, { options })
+    const acquireTurnstile = watched(turnstiles, { options })
     acquire = withCount({ ...source, node, acquire }, (path, wait) =>
-      acquireGate(`semaphore-gate/${toStoredKey(node.runtime, path.slice(kind.length + 1))}`, wait),
+      acquireTurnstile(
+        `semaphore-gate/${toStoredKey(node.runtime, path.slice(kind.length + 1))}`,
+        wait,
+      ),
     )
   }
 
@@ -95,7 +98,7 @@ export function createAcquisition(
       : acquire,
     hasFrames: canNest || isWatched,
     async close(reason: ClosedError) {
-      await Promise.all([source.close(reason), gates.close(reason)])
+      await Promise.all([source.close(reason), turnstiles.close(reason)])
     },
   }
 }

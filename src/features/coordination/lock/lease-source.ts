@@ -71,12 +71,15 @@ export function createLeaseSource(
   const outage = trackOutage(node, { task, signal: node.signal })
   const opening = { subject: task, open: opened, outage }
 
-  const acquire: Acquire = (path, wait) =>
-    opened.current?.[wait.isTry || wait.waitMs !== undefined ? 'tryAcquire' : 'acquire'](
-      path,
-      wait,
-    ) ??
-    openWithin(node, opening, wait).then((remaining) => acquire(path, { ...wait, ...remaining }))
+  function acquire(path: string, wait: Wait): Promise<Grant | undefined> {
+    const holder = opened.current
+    if (holder === undefined)
+      return openWithin(node, opening, wait).then((remaining) =>
+        acquire(path, { ...wait, ...remaining }),
+      )
+    const mayTimeOut = wait.isTry || wait.waitMs !== undefined
+    return mayTimeOut ? holder.tryAcquire(path, wait) : holder.acquire(path, wait)
+  }
 
   return {
     acquire,

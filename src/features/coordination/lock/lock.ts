@@ -14,7 +14,7 @@ import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { type Held, toHeldLock } from './held.ts'
 import { combineLocks, type HeldTogether } from './held-together.ts'
 import type { LockKey } from './key-path.ts'
-import { createKeyedLeases, type KeyedLeases } from './keyed-leases.ts'
+import { KeyedLeases } from './keyed-leases.ts'
 import {
   type LeaseDefinition,
   type LockOptions,
@@ -80,7 +80,7 @@ export function lock(
   return node.part('lock', name, options, (): (Lock | Rights<Permit>) & Part => {
     const definition = { kind: 'lock', name, options } as const
     if (options.fence === false) return createPermitPart(node, definition)
-    const leases = createKeyedLeases(node, definition, (key, lease) => toHeldLock(node, key, lease))
+    const leases = new KeyedLeases(node, definition, (key, lease) => toHeldLock(node, key, lease))
     return {
       ...leases.rights,
       acquireAll: (keys, wait) => leases.acquireAll(keys, combineLocks, wait),
@@ -103,7 +103,7 @@ export function createPermitPart(
   node: HoldfastNode,
   definition: LeaseDefinition,
 ): Rights<Permit> & Part {
-  const leases = createKeyedLeases(node, definition, toPermit)
+  const leases = new KeyedLeases(node, definition, toPermit)
   return {
     ...leases.rights,
     ...createLeasePart(`${definition.kind} "${definition.name}"`, [leases]),

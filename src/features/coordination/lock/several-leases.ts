@@ -26,23 +26,100 @@ interface Source extends Pick<LeaseSource, 'acquire' | 'openFor'> {
   readonly node: HoldfastNode
 }
 
+/** A lease below this age needs no confirmation. */
+const recentMs = 100
+
 /** The steps of one call, which share its time limit. */
-interface Steps {
-  readonly held: ReadonlySet<Grant>
-  tryTogether(paths: readonly string[]): Promise<(Grant | undefined)[]>
-  waitFor(path: string, acquire?: Acquire): Promise<Grant | undefined>
+class Steps {
+  readonly held: Set<Grant> = new Set<Grant>()
+  readonly #source: Source
+  readonly #wait: Wait
+  readonly #remaining: ReturnType<typeof startWait>
+
+  constructor(source: Source, wait: Wait) {
+    this.#source = source
+    this.#wait = wait
+    this.#remaining = startWait(source.node, wait)
+  }
+
+  async tryTogether(paths: readonly string[]): Promise<(Grant | undefined)[]> {
+    const once = { signal: this.#wait.signal, isTry: true, waitMs: this.#wait.waitMs && 0 }
+    const results = await Promise.allSettled(
+      paths.map((path) => this.#source.acquire(path, once).then(this.#add)),
+    )
+    return results.map((result) => {
+      if (result.status === 'fulfilled') return result.value
+      if (triesOnce(this.#nextWait()) || !isTransient(result.reason)) throw result.reason
+      // The wait that follows retries, and reports an outage.
+      return undefined
+    })
+  }
+
+  waitFor(path: string, acquire?: Acquire): Promise<Grant | undefined> {
+    return (acquire ?? this.#source.acquire)(path, {
+      ...this.#nextWait(),
+      holding: this.held,
+    }).then(this.#add)
+  }
+
   /**
    * Queues for `count` leases at once, so that they are adjacent in the wait queue, until `interrupted` aborts.
    * @returns `false` if the time is over.
    */
-  waitTogether(path: string, count: number, interrupted: AbortSignal): Promise<boolean>
-  /** Finds out whether the leases that have waited for others are still held, and restarts their `holdMaxMs`. */
-  confirm(): Promise<void>
-  release(grants: readonly (Grant | undefined)[]): Promise<void>
-}
+  async waitTogether(path: string, count: number, interrupted: AbortSignal): Promise<boolean> {
+    const failed = new AbortController()
+    const signal = anySignal([
+      failed.signal,
+      interrupted,
+      ...(this.#wait.signal ? [this.#wait.signal] : []),
+    ])
+    const each = { ...this.#nextWait(), signal, holding: this.held }
+    const waits = Array.from({ length: count }, () =>
+      this.#source.acquire(path, each).then(this.#add),
+    )
+    try {
+      return !(await Promise.all(waits)).includes(undefined)
+    } catch (error) {
+      failed.abort()
+      await Promise.allSettled(waits)
+      if (!interrupted.aborted) throw error
+      return true
+    }
+  }
 
-/** A lease below this age needs no confirmation. */
-const recentMs = 100
+  /** Finds out whether the leases that have waited for others are still held, and restarts their `holdMaxMs`. */
+  async confirm(): Promise<void> {
+    const { clock, leaseClock = clock, timers } = this.#source.node.runtime
+    const renewals = [...this.held]
+      .filter((grant) => !(grant instanceof Entry && grant.parent))
+      .flatMap(leasesOf)
+      .filter(({ acquiredAtMs }) => leaseClock.monotonicMs() - acquiredAtMs > recentMs)
+      .map((lease) => lease.restart())
+    if (renewals.length > 0) await settledWithin(timers, responseGraceMs, Promise.all(renewals))
+  }
+
+  async release(grants: readonly (Grant | undefined)[]): Promise<void> {
+    const { timers } = this.#source.node.runtime
+    const releases: PromiseLike<void>[] = []
+    for (const grant of grants) {
+      if (grant === undefined || !this.held.has(grant)) continue
+      this.held.delete(grant)
+      releases.push(grant[Symbol.asyncDispose]())
+    }
+    // In an outage, they continue without the caller.
+    if (releases.length > 0) await settledWithin(timers, responseGraceMs, Promise.all(releases))
+  }
+
+  /** The options of the next wait, with the time that is left. */
+  #nextWait(): Wait {
+    return { ...this.#remaining(), isTry: this.#wait.isTry, call: this.#wait.call }
+  }
+
+  readonly #add = (grant: Grant | undefined): Grant | undefined => {
+    if (grant !== undefined) this.held.add(grant)
+    return grant
+  }
+}
 
 /** Releases whatever `plan` has acquired and does not return. */
 async function acquireInSteps(
@@ -50,68 +127,15 @@ async function acquireInSteps(
   wait: Wait,
   plan: (steps: Steps) => Promise<Grant[] | undefined>,
 ): Promise<Grant[] | undefined> {
-  const { clock, leaseClock = clock, timers } = source.node.runtime
-  const remaining = startWait(source.node, wait)
-  const next = (): Wait => ({ ...remaining(), isTry: wait.isTry, call: wait.call })
-  const held = new Set<Grant>()
-  function add(grant: Grant | undefined): Grant | undefined {
-    if (grant !== undefined) held.add(grant)
-    return grant
-  }
-  const steps: Steps = {
-    held,
-    async tryTogether(paths) {
-      const once = { signal: wait.signal, isTry: true, waitMs: wait.waitMs && 0 }
-      const results = await Promise.allSettled(
-        paths.map((path) => source.acquire(path, once).then(add)),
-      )
-      return results.map((result) => {
-        if (result.status === 'fulfilled') return result.value
-        if (triesOnce(next()) || !isTransient(result.reason)) throw result.reason
-        // The wait that follows retries, and reports an outage.
-        return undefined
-      })
-    },
-    waitFor: (path, acquire = source.acquire) =>
-      acquire(path, { ...next(), holding: held }).then(add),
-    async waitTogether(path, count, interrupted) {
-      const failed = new AbortController()
-      const signal = anySignal([failed.signal, interrupted, ...(wait.signal ? [wait.signal] : [])])
-      const each = { ...next(), signal, holding: held }
-      const waits = Array.from({ length: count }, () => source.acquire(path, each).then(add))
-      try {
-        return !(await Promise.all(waits)).includes(undefined)
-      } catch (error) {
-        failed.abort()
-        await Promise.allSettled(waits)
-        if (!interrupted.aborted) throw error
-        return true
-      }
-    },
-    async confirm() {
-      const renewals = [...held]
-        .filter((grant) => !(grant instanceof Entry && grant.parent))
-        .flatMap(leasesOf)
-        .filter(({ acquiredAtMs }) => leaseClock.monotonicMs() - acquiredAtMs > recentMs)
-        .map((lease) => lease.restart())
-      if (renewals.length > 0) await settledWithin(timers, responseGraceMs, Promise.all(renewals))
-    },
-    async release(grants) {
-      const releases = grants.flatMap((grant) =>
-        grant && held.delete(grant) ? [grant[Symbol.asyncDispose]()] : [],
-      )
-      // In an outage, they continue without the caller.
-      if (releases.length > 0) await settledWithin(timers, responseGraceMs, Promise.all(releases))
-    },
-  }
+  const steps = new Steps(source, wait)
   const opening = source.openFor(wait)
   if (opening !== undefined) await opening
   try {
     const grants = await plan(steps)
-    for (const grant of grants ?? []) held.delete(grant)
+    for (const grant of grants ?? []) steps.held.delete(grant)
     return grants
   } finally {
-    await steps.release([...held])
+    await steps.release([...steps.held])
   }
 }
 
@@ -124,42 +148,48 @@ export function acquireInOrder(
   async function take(steps: Steps): Promise<Grant[] | undefined> {
     const tried = await steps.tryTogether(paths)
     const conflict = tried.indexOf(undefined)
-    if (conflict >= 0) await steps.release(tried.slice(conflict))
-    const grants: Grant[] = []
-    for (const [index, path] of paths.entries()) {
-      const grant = conflict < 0 || index < conflict ? tried[index] : await steps.waitFor(path)
+    if (conflict === -1) return requireAllHeld(tried as Grant[])
+    await steps.release(tried.slice(conflict))
+    const grants = tried.slice(0, conflict) as Grant[]
+    for (const path of paths.slice(conflict)) {
+      const grant = await steps.waitFor(path)
       if (grant === undefined) return undefined
       grants.push(grant)
     }
-    if (conflict >= 0) await steps.confirm()
-    const lost = grants.find((grant) => !grant.isHeld())
-    if (lost === undefined) return grants
-    if (conflict < 0)
-      throw new LeaseLostError(`the lock on "${lost.name}" expired before all keys were acquired`)
+    await steps.confirm()
+    if (grants.every((grant) => grant.isHeld())) return grants
+    // One has expired during the wait for the others.
     await steps.release(grants)
     return take(steps)
   }
   return acquireInSteps(source, wait, take)
 }
 
+function requireAllHeld(grants: Grant[]): Grant[] {
+  const lost = grants.find((grant) => !grant.isHeld())
+  if (lost === undefined) return grants
+  throw new LeaseLostError(`the lock on "${lost.name}" expired before all keys were acquired`)
+}
+
 /**
  * Each permit is an ordinary lease, so every engine and every release counts it.
- * @param acquireGate grants an exclusive lease for the key. Only its holder keeps permits while it waits for more.
+ * @param acquireTurnstile grants an exclusive lease for the key. Only its holder keeps permits while it waits for more.
  */
-export function withCount(source: Source, acquireGate: Acquire): Acquire {
+export function withCount(source: Source, acquireTurnstile: Acquire): Acquire {
   async function gather(steps: Steps, path: string, count: number): Promise<Grant[] | undefined> {
     const tried = await steps.tryTogether(Array(count).fill(path))
     if (tried.every((grant) => grant?.isHeld())) return [...steps.held]
     await steps.release(tried)
-    const gate = await steps.waitFor(path, acquireGate)
-    if (gate === undefined) return undefined
-    const permits = (): Grant[] => [...steps.held].filter((grant) => grant !== gate)
+    const turnstile = await steps.waitFor(path, acquireTurnstile)
+    if (turnstile === undefined) return undefined
+    const permits = (): Grant[] => [...steps.held].filter((grant) => grant !== turnstile)
     while (permits().length < count) {
-      if (!gate.isHeld()) {
+      if (!turnstile.isHeld()) {
         await steps.release([...steps.held])
         return gather(steps, path, count)
       }
-      if (!(await steps.waitTogether(path, count - permits().length, gate.signal))) return undefined
+      const isInTime = await steps.waitTogether(path, count - permits().length, turnstile.signal)
+      if (!isInTime) return undefined
       await steps.confirm()
       await steps.release(permits().filter((permit) => !permit.isHeld()))
     }

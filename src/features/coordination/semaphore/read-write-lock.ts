@@ -8,7 +8,7 @@
 import { withDefault } from '../../../core/options/defaults.ts'
 import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
 import { type Held, toHeldLock } from '../lock/held.ts'
-import { createKeyedLeases } from '../lock/keyed-leases.ts'
+import { KeyedLeases } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
 import { type LockOptions, requireLeaseOptions, ttlMsDefault } from '../lock/options.ts'
 import { toPermit } from '../lock/permit.ts'
@@ -39,8 +39,8 @@ export function readWriteLock(
   return node.part('read-write lock', name, options, (): ReadWriteLock & Part => {
     const definition = { kind: 'read-write', name, options } as const
     const unfenced = { ...definition, options: { ...options, fence: false }, shared: true }
-    const read = createKeyedLeases(node, unfenced, toPermit)
-    const write = createKeyedLeases(node, { ...definition, shared: false }, (key, lease) =>
+    const read = new KeyedLeases(node, unfenced, toPermit)
+    const write = new KeyedLeases(node, { ...definition, shared: false }, (key, lease) =>
       toHeldLock(node, key, lease),
     )
     return {

@@ -13,7 +13,8 @@ import { notifier, type Subscribers, subscribers } from '../../../../core/runtim
 import { type LogOptions, type ReplicatedLog, toStopError } from './log.ts'
 import type { Replica } from './replica.ts'
 
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
+const encoder = new TextEncoder()
+const decoder = new TextDecoder()
 const addressOf = (member: string): string => `member/${member}`
 const addressesOf = (members: readonly string[]) =>
   Object.fromEntries(members.map((member) => [member, addressOf(member)]))

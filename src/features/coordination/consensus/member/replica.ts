@@ -78,7 +78,8 @@ type Snapshot = readonly [
 const format = 1
 /** Writing a larger snapshot blocks the event loop for about an election timeout. */
 const largeSnapshotBytes = 32 * 2 ** 20
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
+const encoder = new TextEncoder()
+const decoder = new TextDecoder()
 
 const sortedJson = (value: unknown): string => storedCanonicalJson('a value', value)
 

@@ -6,16 +6,11 @@
 import { HoldfastError } from '../../../../core/errors/errors.ts'
 import type { LeaseCapabilities } from '../../../../core/ports/lease-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
-import { trackOutage } from '../../../../core/runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../../../core/runtime/lifecycle/outage.ts'
 import { addSighting, type Suspicion } from './confirmation.ts'
-import { readGraph } from './read-graph.ts'
+import { readGraph, type SeenWait } from './read-graph.ts'
 import { deadlockOfVictim, findStuck } from './wait-graph.ts'
-import {
-  createWaitRecords,
-  type HoldRecord,
-  type PublishedWait,
-  type WaitRecords,
-} from './wait-records.ts'
+import { type HoldRecord, type PublishedWait, WaitRecords } from './wait-records.ts'
 
 export interface Hold {
   readonly id: string
@@ -44,9 +39,6 @@ interface LongWait {
   readonly published: PublishedWait
 }
 
-/** @returns a function to call when the wait has ended. */
-export type Detector = (wait: WatchedWait) => () => void
-
 export const longWaitMs = 1_000
 const roundMsMin = 400
 const roundMsMax = 4_000
@@ -56,94 +48,111 @@ const roundMsPerRecord = 20
 const waitsPerRecordMax = 32
 const waitsShownMax = 8
 
-export function createDetector(node: HoldfastNode): Detector {
-  const { clock, timers, tasks, random, identity } = node.runtime
-  const processName = `${identity.machine}/${identity.process}`.slice(0, 200)
-  const outage = trackOutage(node, { task: 'deadlock detection', signal: node.signal })
-  const pending = new Set<Pending>()
-  let records: WaitRecords | undefined
-  let isScheduled = false
+export class Detector {
+  readonly #node: HoldfastNode
+  readonly #processName: string
+  readonly #outage: Outage
+  readonly #pending = new Set<Pending>()
+  #records: WaitRecords | undefined
+  #isScheduled = false
 
-  function schedule(): void {
-    const size = records?.size ?? 0
-    if (isScheduled || pending.size + size === 0) return
-    isScheduled = true
+  constructor(node: HoldfastNode) {
+    this.#node = node
+    const { identity } = node.runtime
+    this.#processName = `${identity.machine}/${identity.process}`.slice(0, 200)
+    this.#outage = trackOutage(node, { task: 'deadlock detection', signal: node.signal })
+  }
+
+  /** @returns a function to call when the wait has ended. */
+  watch(watched: WatchedWait): () => void {
+    const { clock } = this.#node.runtime
+    const wait = { ...watched, sinceMs: Math.round(clock.wallMs()), startMs: clock.monotonicMs() }
+    this.#pending.add(wait)
+    this.#schedule()
+    return () => this.#pending.delete(wait)
+  }
+
+  #schedule(): void {
+    const { random, timers, tasks } = this.#node.runtime
+    const size = this.#records?.size ?? 0
+    if (this.#isScheduled || this.#pending.size + size === 0) return
+    this.#isScheduled = true
     // The jitter keeps a reader from always meeting a record while it is replaced.
     const delayMs =
       Math.min(roundMsMax, roundMsMin + size * roundMsPerRecord) *
       (1 + random.fraction('lock-wait') / 2)
-    timers.schedule(delayMs, () => tasks.spawn('deadlock-detection', runRound), {
+    timers.schedule(delayMs, () => tasks.spawn('deadlock-detection', () => this.#runRound()), {
       background: true,
     })
   }
 
-  async function runRound(): Promise<void> {
+  async #runRound(): Promise<void> {
     try {
-      await outage.watch(detect())
-      outage.recovered()
+      await this.#outage.watch(this.#detect())
+      this.#outage.recovered()
     } catch (error) {
-      outage.failed(error)
-      if (node.signal.aborted && pending.size === 0) records = undefined
+      this.#outage.failed(error)
+      if (this.#node.signal.aborted && this.#pending.size === 0) this.#records = undefined
     }
-    isScheduled = false
-    schedule()
+    this.#isScheduled = false
+    this.#schedule()
   }
 
-  function longWaits(engine: LeaseCapabilities): LongWait[] {
+  #longWaits(engine: LeaseCapabilities): LongWait[] {
+    const { clock, random } = this.#node.runtime
     const nowMs = clock.monotonicMs()
-    return [...pending].flatMap((wait) => {
+    return [...this.#pending].flatMap((wait) => {
       const holds = nowMs - wait.startMs < longWaitMs ? [] : wait.holds()
       if (holds.length === 0) return []
       wait.id ??= random.id('lock-wait')
       const published = {
         id: wait.id,
         sinceMs: wait.sinceMs,
-        process: processName,
+        process: this.#processName,
         ...wait.target(engine),
       }
       return [{ wait, holds, published }]
     })
   }
 
-  async function detect(): Promise<void> {
-    if (pending.size === 0 && !records?.size) return
-    const store = await node.port('leases')
-    records ??= createWaitRecords(node.runtime, store)
-    const own = longWaits(store.capabilities)
-    await records.publish(toRecords(own))
-    const stuck = findStuck(
-      await readGraph(
-        store,
-        records,
-        own.map(({ published }) => published),
-      ),
+  async #detect(): Promise<void> {
+    if (this.#pending.size === 0 && !this.#records?.size) return
+    const store = await this.#node.port('leases')
+    this.#records ??= new WaitRecords(this.#node.runtime, store)
+    const own = this.#longWaits(store.capabilities)
+    await this.#records.publish(toRecords(own))
+    const graph = await readGraph(
+      store,
+      this.#records,
+      own.map(({ published }) => published),
     )
-    for (const { wait, holds, published } of own) {
-      const deadlock = deadlockOfVictim(stuck, published.id)
-      if (deadlock === undefined) {
-        if (stuck.has(published.id) && pending.has(wait)) wait.survive()
-        continue
-      }
-      wait.suspicion = addSighting(wait.suspicion, deadlock, clock.monotonicMs())
-      if (!wait.suspicion.isConfirmed || wait.holds().length < holds.length) continue
-      if (!pending.delete(wait)) continue
-      const details = { name: published.path }
-      const cycle = describe(deadlock)
-      node.observer.event('lockDeadlockDetected', { ...details, cycle })
-      const remedy =
-        deadlock.length === 1
-          ? 'pass the held lock down instead of requesting its key again, and call reenter() on it if needed'
-          : 'this wait is the youngest, so it was ended; take locks in one order everywhere'
-      const message = `deadlock: ${cycle}; ${remedy}`
-      wait.fail(new HoldfastError('deadlock', 'not-applied', message, { details }))
-    }
+    const stuck = findStuck(graph)
+    for (const longWait of own) this.#judge(longWait, stuck)
   }
 
-  return (watched) => {
-    const wait = { ...watched, sinceMs: Math.round(clock.wallMs()), startMs: clock.monotonicMs() }
-    pending.add(wait)
-    schedule()
-    return () => pending.delete(wait)
+  #judge({ wait, holds, published }: LongWait, stuck: ReadonlyMap<string, SeenWait>): void {
+    const { clock } = this.#node.runtime
+    // It may have ended while the graph was read.
+    if (!this.#pending.has(wait)) return
+    const deadlock = deadlockOfVictim(stuck, published.id)
+    if (deadlock === undefined) {
+      if (stuck.has(published.id)) wait.survive()
+      return
+    }
+    wait.suspicion = addSighting(wait.suspicion, deadlock, clock.monotonicMs())
+    if (!wait.suspicion.isConfirmed) return
+    const hasReleased = wait.holds().length < holds.length
+    if (hasReleased) return
+    this.#pending.delete(wait)
+    const details = { name: published.path }
+    const cycle = describe(deadlock)
+    this.#node.observer.event('lockDeadlockDetected', { ...details, cycle })
+    const remedy =
+      deadlock.length === 1
+        ? 'pass the held lock down instead of requesting its key again, and call reenter() on it if needed'
+        : 'this wait is the youngest, so it was ended; take locks in one order everywhere'
+    const message = `deadlock: ${cycle}; ${remedy}`
+    wait.fail(new HoldfastError('deadlock', 'not-applied', message, { details }))
   }
 }
 

@@ -2,8 +2,8 @@
  * Gives the key that a deadlock's victim frees to the survivor. The next caller in the wait queue would take that key, wait
  * for the survivor's, and form the same deadlock again.
  *
- * While it waits, the survivor holds a gate: the lease `lock-wait/DIGEST/gate`. Any other caller that gets the key after a long
- * wait hands it on while the gate is held. This only saves time, so a failure of the store is left to the wait itself to report.
+ * While it waits, the survivor holds a turnstile: the lease `lock-wait/DIGEST/gate`. Any other caller that gets the key after a long
+ * wait hands it on while the turnstile is held. This only saves time, so a failure of the store is left to the wait itself to report.
  */
 
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
@@ -16,29 +16,31 @@ import { longWaitMs } from './detector.ts'
 export class Precedence {
   readonly #node: HoldfastNode
   readonly #source: LeaseSource
-  readonly #gates: LeaseSource
+  readonly #turnstiles: LeaseSource
   /** The survivors' waits, by their signals. */
   readonly #claims = new Map<AbortSignal | undefined, Promise<Grant | undefined>>()
   /** The names that had no survivor in the last second. A deadlock takes longer to find, so a long queue costs one read a second. */
   readonly #checked = new Set<string>()
   #checkedSinceMs = 0
 
-  constructor(node: HoldfastNode, source: LeaseSource, gates: LeaseSource) {
+  constructor(node: HoldfastNode, source: LeaseSource, turnstiles: LeaseSource) {
     this.#node = node
     this.#source = source
-    this.#gates = gates
+    this.#turnstiles = turnstiles
   }
 
   /** Puts the wait that has this signal before all others, until `endClaim`. */
   claim(path: string, signal: AbortSignal): void {
     if (this.#claims.has(signal)) return
     this.#source.promote(path, signal)
-    const gate = this.#gates.acquire(this.#gateOf(path), { isTry: true }).catch(() => undefined)
-    this.#claims.set(signal, gate)
+    const turnstile = this.#turnstiles
+      .acquire(this.#turnstileOf(path), { isTry: true })
+      .catch(() => undefined)
+    this.#claims.set(signal, turnstile)
   }
 
   endClaim(signal: AbortSignal): void {
-    void this.#claims.get(signal)?.then((gate) => gate?.[Symbol.asyncDispose]())
+    void this.#claims.get(signal)?.then((turnstile) => turnstile?.[Symbol.asyncDispose]())
     this.#claims.delete(signal)
   }
 
@@ -60,8 +62,8 @@ export class Precedence {
     if (this.#claims.has(wait.signal) || remaining().waitMs === 0) return grant
     if (!(await this.#hasSurvivor(grant.name))) return grant
     await grant[Symbol.asyncDispose]()
-    const gate = await this.#gates.acquire(this.#gateOf(grant.name), remaining())
-    await gate?.[Symbol.asyncDispose]()
+    const turnstile = await this.#turnstiles.acquire(this.#turnstileOf(grant.name), remaining())
+    await turnstile?.[Symbol.asyncDispose]()
     return this.acquire(grant.name, remaining())
   }
 
@@ -74,14 +76,14 @@ export class Precedence {
     if (this.#checked.has(path)) return false
     let isHeld = false
     const reading = this.#node.port('leases').then(async (store) => {
-      isHeld = (await store.read(this.#gateOf(path))).length > 0
+      isHeld = (await store.read(this.#turnstileOf(path))).length > 0
     })
     await settledWithin(timers, responseGraceMs, reading)
     if (!isHeld) this.#checked.add(path)
     return isHeld
   }
 
-  #gateOf(path: string): string {
+  #turnstileOf(path: string): string {
     return `lock-wait/${digestOf(this.#node.runtime, path)}/gate`
   }
 }

@@ -30,15 +30,6 @@ export interface StoredRecord extends HoldRecord {
   readonly version: number
 }
 
-export interface WaitRecords {
-  /** The number of records that this node may have in the store. */
-  readonly size: number
-  /** Replaces all records of this node. */
-  publish(records: ReadonlyMap<string, HoldRecord>): Promise<void>
-  /** @returns `undefined` also while the record is being replaced. */
-  read(hold: string): Promise<StoredRecord | undefined>
-}
-
 interface Written {
   version: number
   readonly attemptIds: string[]
@@ -53,62 +44,87 @@ const writesAtOnce = 50
 /** Identifies one lease. An engine without tokens has only one holder for each name. */
 export const holdId = (path: string, token: bigint | undefined): string => `${token ?? 0}@${path}`
 
-export function createWaitRecords(runtime: Runtime, store: LeaseStore): WaitRecords {
-  const written = new Map<string, Written>()
-  const ttlMs = Math.max(recordTtlMs, store.capabilities.ttlMinMs)
-  const checksumOf = (hold: string, json: string): string =>
-    digestOf(runtime, hold + json).slice(0, 12)
-  /** Successive holders of a lock use the same names, because some engines never forget a name. */
-  const nameOf = (hold: string, index: number): string =>
-    `lock-wait/${digestOf(runtime, hold.replace(/^\d+@lock\//, 'lock/'))}/${index}`
+export class WaitRecords {
+  readonly #runtime: Runtime
+  readonly #store: LeaseStore
+  readonly #written = new Map<string, Written>()
+  readonly #ttlMs: number
 
-  async function replace(hold: string, record: HoldRecord | undefined): Promise<void> {
-    const state = written.get(hold) ?? { version: 0, attemptIds: [] }
-    await settleAll(state.attemptIds.map((id, index) => store.withdraw(nameOf(hold, index), id)))
+  constructor(runtime: Runtime, store: LeaseStore) {
+    this.#runtime = runtime
+    this.#store = store
+    this.#ttlMs = Math.max(recordTtlMs, store.capabilities.ttlMinMs)
+  }
+
+  /** The number of records that this node may have in the store. */
+  get size(): number {
+    return this.#written.size
+  }
+
+  /** Replaces all records of this node. */
+  async publish(records: ReadonlyMap<string, HoldRecord>): Promise<void> {
+    const holds = [...new Set([...this.#written.keys(), ...records.keys()])]
+    for (let from = 0; from < holds.length; from += writesAtOnce) {
+      await settleAll(
+        holds
+          .slice(from, from + writesAtOnce)
+          .map((hold) => this.#replace(hold, records.get(hold))),
+      )
+    }
+  }
+
+  /** @returns `undefined` also while the record is being replaced. */
+  async read(hold: string): Promise<StoredRecord | undefined> {
+    if (this.#written.has(hold)) return this.#written.get(hold)?.record
+    const first = await this.#readChunk(hold, 0)
+    const [header, checksum, length] = /^(\w+) (\d{1,6}) /.exec(first) ?? []
+    if (header === undefined) return undefined
+    const chunks = Math.ceil((header.length + Number(length)) / chunkLength)
+    const rest = await Promise.all(
+      Array.from({ length: chunks - 1 }, (_, index) => this.#readChunk(hold, index + 1)),
+    )
+    const json = first.slice(header.length) + rest.join('')
+    return this.#checksumOf(hold, json) === checksum ? JSON.parse(json) : undefined
+  }
+
+  #checksumOf(hold: string, json: string): string {
+    return digestOf(this.#runtime, hold + json).slice(0, 12)
+  }
+
+  /** Successive holders of a lock use the same names, because some engines never forget a name. */
+  #nameOf(hold: string, index: number): string {
+    return `lock-wait/${digestOf(this.#runtime, hold.replace(/^\d+@lock\//, 'lock/'))}/${index}`
+  }
+
+  async #replace(hold: string, record: HoldRecord | undefined): Promise<void> {
+    const state = this.#written.get(hold) ?? { version: 0, attemptIds: [] }
+    await settleAll(
+      state.attemptIds.map((id, index) => this.#store.withdraw(this.#nameOf(hold, index), id)),
+    )
     state.attemptIds.length = 0
-    if (record === undefined) return void written.delete(hold)
-    written.set(hold, state)
+    if (record === undefined) return void this.#written.delete(hold)
+    this.#written.set(hold, state)
     state.record = { ...record, version: state.version }
     const json = toAsciiJson(state.record)
-    const text = `${checksumOf(hold, json)} ${json.length} ${json}`
+    const text = `${this.#checksumOf(hold, json)} ${json.length} ${json}`
     await settleAll(
       Array.from({ length: Math.ceil(text.length / chunkLength) }, (_, index) => {
-        const attemptId = runtime.random.id('lock-wait')
+        const attemptId = this.#runtime.random.id('lock-wait')
         state.attemptIds.push(attemptId)
         const holder = text.slice(index * chunkLength, (index + 1) * chunkLength)
-        return store.acquire({ name: nameOf(hold, index), ttlMs, attemptId, holder })
+        return this.#store.acquire({
+          name: this.#nameOf(hold, index),
+          ttlMs: this.#ttlMs,
+          attemptId,
+          holder,
+        })
       }),
     )
     state.version += 1
   }
 
-  const readChunk = async (hold: string, index: number): Promise<string> =>
-    (await store.read(nameOf(hold, index)))[0]?.holder ?? ''
-
-  return {
-    get size() {
-      return written.size
-    },
-    async publish(records) {
-      const holds = [...new Set([...written.keys(), ...records.keys()])]
-      for (let from = 0; from < holds.length; from += writesAtOnce) {
-        await settleAll(
-          holds.slice(from, from + writesAtOnce).map((hold) => replace(hold, records.get(hold))),
-        )
-      }
-    },
-    async read(hold) {
-      if (written.has(hold)) return written.get(hold)?.record
-      const first = await readChunk(hold, 0)
-      const [header, checksum, length] = /^(\w+) (\d{1,6}) /.exec(first) ?? []
-      if (header === undefined) return undefined
-      const chunks = Math.ceil((header.length + Number(length)) / chunkLength)
-      const rest = await Promise.all(
-        Array.from({ length: chunks - 1 }, (_, index) => readChunk(hold, index + 1)),
-      )
-      const json = first.slice(header.length) + rest.join('')
-      return checksumOf(hold, json) === checksum ? JSON.parse(json) : undefined
-    },
+  async #readChunk(hold: string, index: number): Promise<string> {
+    return (await this.#store.read(this.#nameOf(hold, index)))[0]?.holder ?? ''
   }
 }
 

@@ -10,7 +10,7 @@ import type { LeaseDefinition } from '../options.ts'
 import { Entry } from '../reentrancy/entry.ts'
 import { currentFrames, type Frame } from '../task-frames.ts'
 import type { Call } from './awaited-calls.ts'
-import { createDetector, type Detector, type Hold, type WatchedWait } from './detector.ts'
+import { Detector, type Hold, type WatchedWait } from './detector.ts'
 import type { Precedence } from './precedence.ts'
 import { holdId } from './wait-records.ts'
 
@@ -90,12 +90,12 @@ export function watchTurn(
 async function watch(node: HoldfastNode, wait: Wait, watched: Watched): Promise<Grant | undefined> {
   const { signal, holding = [] } = wait
   if (triesOnce(wait) || signal?.aborted) return watched.begin(wait)
-  const detector = detectors.get(node) ?? createDetector(node)
+  const detector = detectors.get(node) ?? new Detector(node)
   detectors.set(node, detector)
   const controller = new AbortController()
   let deadlock: HoldfastError | undefined
   const unsubscribe = signal && onAbort(signal, () => controller.abort(signal.reason))
-  const unwatch = detector({
+  const unwatch = detector.watch({
     target: watched.target,
     holds: () => holdsOf(node, [...watched.blocked(), ...holding]),
     survive: () => watched.onSurviving?.(controller.signal),

@@ -80,12 +80,7 @@ export class Entry implements Grant {
   }
 
   tryAdmit(child: Entry): boolean {
-    const hasReaders = this.children.size > 0 && this.usedCount === 0
-    const fits =
-      child.count === 0
-        ? this.usedCount === 0
-        : !hasReaders && this.usedCount + child.count <= this.count
-    if (!fits) return false
+    if (!this.hasRoomFor(child)) return false
     this.children.add(child)
     this.usedCount += child.count
     return true
@@ -97,6 +92,12 @@ export class Entry implements Grant {
       this.waiting.delete(child)
       start()
     }
+  }
+
+  private hasRoomFor({ count }: Entry): boolean {
+    if (count === 0) return this.usedCount === 0
+    const hasReaders = this.children.size > 0 && this.usedCount === 0
+    return !hasReaders && this.usedCount + count <= this.count
   }
 
   /** A child waits only while another has its turn, so an entry without children has no waiters either. */

@@ -25,7 +25,8 @@ export function withNestedCalls(nesting: Nesting, acquire: Acquire): Acquire {
   return async (path, wait) => {
     const count = isReader ? 0 : (wait.count ?? 1)
     const outer = findOuter(node, path)
-    if (outer === undefined || !(isReentrant || outer.isHeld())) {
+    // A read inside one that was lost asks the store again.
+    if (outer === undefined || (!isReentrant && !outer.isHeld())) {
       const grant = await acquire(path, wait)
       return grant && new Entry(grant, count)
     }
@@ -33,7 +34,8 @@ export function withNestedCalls(nesting: Nesting, acquire: Acquire): Acquire {
     if (count > outer.count) throw upgradeError(outer, count)
     outer.assertHeld()
     const entry = new Entry(outer.grant, count, outer)
-    if (outer.waiting.size === 0 && outer.tryAdmit(entry)) return entry
+    const isAdmitted = outer.waiting.size === 0 && outer.tryAdmit(entry)
+    if (isAdmitted) return entry
     if (triesOnce(wait)) return undefined
     const admitted = await watchTurn(node, outer, entry, wait, (watched) =>
       waitForTurn(nesting, outer, entry, watched),
@@ -64,19 +66,19 @@ function waitForTurn(
   const ended = outer.grant.signal
   return new Promise((resolve, reject) => {
     const timer = node.runtime.timers.schedule(waitMs ?? longWaitMs, () => {
-      if (waitMs !== undefined) giveUp()
+      if (waitMs !== undefined) abandon()
       else if (outer.waiting.keys().next().value === entry)
         waitsLong(entry.name, outer.waiting.size)
     })
     const subscriptions = [
-      onAbort(ended, () => giveUp(ended.reason)),
-      signal && onAbort(signal, () => giveUp(cancelledError(entry.name, signal))),
+      onAbort(ended, () => abandon(ended.reason)),
+      signal && onAbort(signal, () => abandon(cancelledError(entry.name, signal))),
     ]
     function cleanUp(): void {
       timer.cancel()
       for (const unsubscribe of subscriptions) unsubscribe?.()
     }
-    function giveUp(error?: unknown): void {
+    function abandon(error?: unknown): void {
       cleanUp()
       outer.waiting.delete(entry)
       outer.admitWaiting()
