@@ -20,7 +20,9 @@ function encodeRequest(topic: string): Buffer {
   const length = name.length + 1
   const varint = length < 128 ? [length] : [(length & 127) | 128, length >> 7]
   const oneTopic = [2, ...Buffer.alloc(idBytes), ...varint, ...name, noTags]
-  const [createsTopic, listsClusterRights, listsTopicRights] = [0, 0, 0]
+  const createsTopic = 0
+  const listsClusterRights = 0
+  const listsTopicRights = 0
   // The first byte completes the header, of which KafkaJS writes an older version.
   return Buffer.of(noTags, ...oneTopic, createsTopic, listsClusterRights, listsTopicRights, noTags)
 }

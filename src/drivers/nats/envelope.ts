@@ -48,22 +48,25 @@ export function encodePlain(envelope: Envelope, isDeduplicated = true): WireMess
   const unfit: [string, string][] = []
   for (const [name, value] of Object.entries(message.headers ?? {})) {
     const isReserved = isServerHeader(name) || name === keyHeader || name === metadataHeader
-    if (isReserved || !fitsHeader(name, value)) unfit.push([name, value])
-    else {
-      const arrived = pairs?.filter(([other]) => other === name) ?? []
-      for (const [, text] of arrived.length > 1 ? arrived : [[name, value] as const])
-        headers.push([name, text])
+    if (isReserved || !fitsHeader(name, value)) {
+      unfit.push([name, value])
+      continue
     }
+    // A name that arrived several times keeps its separate values.
+    const arrived = pairs?.filter(([other]) => other === name) ?? []
+    if (arrived.length <= 1) headers.push([name, value])
+    else for (const [, text] of arrived) headers.push([name, text])
   }
   const hasId = isDeduplicated && fitsHeader(idHeader, id)
   const hasKey = key !== undefined && fitsHeader(keyHeader, key)
   if (hasId) headers.push([idHeader, id])
   if (hasKey) headers.push([keyHeader, key])
+  const isCopy = attempts > 0 || !isDeduplicated
   const metadata = JSON.stringify({
     id: hasId ? undefined : id,
     key: hasKey ? undefined : key,
     headers: unfit.length > 0 ? Object.fromEntries(unfit) : undefined,
-    ...((attempts > 0 || !isDeduplicated) && { attempts, publishedAtMs }),
+    ...(isCopy && { attempts, publishedAtMs }),
     delayMs,
     reason,
   })
@@ -76,9 +79,11 @@ export function decodeEnvelope(stored: StreamMessage): Envelope {
   // An envelope can have headers too, from an instrumented connection or a sourced stream.
   const isPlain = headers.some(([name]) => name === idHeader || name === metadataHeader)
   const hasPrefix = !isPlain && prefixBytes.every((byte, index) => data[index] === byte)
-  const text = hasPrefix ? decoder.decode(data) : ''
+  if (!hasPrefix) return decodePlain(stored)
+  const text = decoder.decode(data)
   const end = text.indexOf('\n')
   const metadata = end < 0 ? undefined : parseMetadata(text.slice(prefix.length, end))
+  // The body of another program may happen to begin with the prefix.
   if (metadata?.id === undefined || metadata.attempts === undefined) return decodePlain(stored)
   return toEnvelope(stored, metadata, text.slice(end + 1))
 }
@@ -104,7 +109,9 @@ function decodePlain(stored: StreamMessage): Envelope {
   for (const [name, value] of joined) {
     if (value.includes('\0')) joined.set(name, textOfBytes(bytesOfText(value)))
   }
-  const [id, key, line] = [take(idHeader), take(keyHeader), take(metadataHeader)]
+  const id = take(idHeader)
+  const key = take(keyHeader)
+  const line = take(metadataHeader)
   const metadata = (line === undefined ? undefined : parseMetadata(line)) ?? {}
   const headers = { ...Object.fromEntries(joined), ...metadata.headers }
   const merged = {

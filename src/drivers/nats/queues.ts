@@ -23,7 +23,7 @@ import type { NatsClient } from './client.ts'
 import type { Destinations } from './existing/destination.ts'
 import { existingSettings, existingStats } from './existing/queue.ts'
 import { deadLetterInspection } from './queue/dead-letters.ts'
-import { createQueueConsumer, type QueueConsumer } from './queue/queue-consumer.ts'
+import { QueueConsumer } from './queue/queue-consumer.ts'
 import { type QueueStreams, queueStreams } from './queue/queue-streams.ts'
 import { durability, type NatsStreams } from './streams.ts'
 
@@ -117,7 +117,7 @@ export function natsQueues(
       const managed = getStreams(queue)
       requireReceive(options, capabilities)
       const external = existing.get(queue)
-      const consumer = createQueueConsumer({
+      const consumer = new QueueConsumer({
         client,
         streams,
         context,

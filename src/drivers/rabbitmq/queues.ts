@@ -39,7 +39,7 @@ import { createDeadLetters, type DeadLetters } from './queue/dead-letters.ts'
 import { waitMsMax, waitRounding } from './queue/names.ts'
 import { type OpenedQueue, openQueue } from './queue/opened-queue.ts'
 import { queueCommands } from './wire/commands.ts'
-import { commandHeartbeat, publisher } from './wire/publisher.ts'
+import { commandHeartbeat, Publisher } from './wire/publisher.ts'
 
 export interface RabbitmqQueuesOptions {
   readonly runtime: Runtime
@@ -98,7 +98,7 @@ export function rabbitmqQueues(
     runtime,
     outages,
     commands: queueCommands(reconnectingChannel(commandConnection, timers), timers),
-    publisher: publisher(connect, runtime, outages),
+    publisher: new Publisher(connect, runtime, outages),
     openChannel: async () => openChannel(await commandConnection.get(), timers),
     nextPosition: positions(runtime),
   }

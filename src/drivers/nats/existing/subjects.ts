@@ -7,7 +7,8 @@ export const hasWildcard = (subject: string): boolean =>
 
 /** Whether every subject that `inner` matches is matched by `filter`. */
 export function covers(filter: string, inner: string): boolean {
-  const [tokens, others] = [filter.split('.'), inner.split('.')]
+  const tokens = filter.split('.')
+  const others = inner.split('.')
   for (const [index, token] of tokens.entries()) {
     const other = others[index]
     if (other === undefined) return false
@@ -19,7 +20,8 @@ export function covers(filter: string, inner: string): boolean {
 
 /** Whether some subject matches both. */
 export function overlaps(first: string, second: string): boolean {
-  const [tokens, others] = [first.split('.'), second.split('.')]
+  const tokens = first.split('.')
+  const others = second.split('.')
   for (const [index, token] of tokens.entries()) {
     const other = others[index]
     if (other === undefined) return false

@@ -4,9 +4,11 @@
  * JetStream applies a late acknowledgement to the newest delivery. Each message therefore has a local deadline, counted from
  * before the pull, after which the consumer sends nothing about it.
  */
+
 import type { ReceiveOptions } from '../../../core/ports/queue-store.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'
-import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { type Notifier, notifier } from '../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
@@ -30,14 +32,6 @@ export interface StreamConsumerOptions extends ReceiveOptions {
   lost(receipt: string): void
 }
 
-export interface StreamConsumer {
-  end(receipt: string, decide: (message: PulledMessage) => AckAction): Promise<'settled' | 'lost'>
-  /** Resolves when nothing is in flight. */
-  stop(): Promise<void>
-  /** Releases the messages in flight, and stops. */
-  close(): Promise<void>
-}
-
 const pullMax = 1_000
 const pullMsMax = 5_000
 /** The consumer treats a message as lost after this fraction of its lease. */
@@ -47,141 +41,232 @@ const prepareEveryMs = 30_000
 const sidePollMs = 250
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
-export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
-  const { client, stream, inFlightMax, takeLimit } = options
-  const { clock, timers, random } = options.runtime
-  const inFlight = new Map<string, InFlightMessage>()
-  const pending = pendingReadsOf(client.connection)
-  const changed = notifier(timers)
-  const stopping = new AbortController()
-  const ended = new AbortController()
-  const name = random.id('nats-consumer')
-  const pulling = client.outages(`the consumer of the NATS stream ${stream.name}`)
-  const renewing = client.outages(`the heartbeat for messages of the NATS stream ${stream.name}`)
+const isPlainAck = (action: AckAction): boolean =>
+  !('againInMs' in action) && action.copy === undefined
+
+export class StreamConsumer {
+  readonly #options: StreamConsumerOptions
+  readonly #inFlight = new Map<string, InFlightMessage>()
+  readonly #pending: ReturnType<typeof pendingReadsOf>
+  readonly #changed: Notifier
+  readonly #stopping = new AbortController()
+  readonly #ended = new AbortController()
+  readonly #name: string
+  readonly #pullOutage: Outage
+  readonly #renewalOutage: Outage
+  readonly #acks: ReturnType<typeof acknowledgements>
+  readonly #running: Promise<void>
   /** Shorter than asked for if the server's lease is. */
-  let ttlMs = options.ttlMs
-  let renewEveryMs = Math.floor(ttlMs / 4)
-  let isRenewing = false
-  let receipts = 0
-  let isClosed = false
+  #ttlMs: number
+  #renewEveryMs: number
+  #isRenewing = false
+  #receipts = 0
+  #isClosed = false
   /** Messages whose acknowledgement is not yet confirmed. The next pull travels with them. */
-  let unconfirmed = 0
-  const capacity = (): number => inFlightMax - inFlight.size + Math.min(unconfirmed, inFlightMax)
+  #unconfirmed = 0
 
-  const leftMs = ({ leasedAtMs }: InFlightMessage): number =>
-    leasedAtMs + ttlMs * safeLeaseFraction - clock.monotonicMs()
-  const pauseMs = (failures: number): number =>
-    backoffMs(backoff, random, 'nats-consumer', failures)
-
-  const { acknowledge, confirm } = acknowledgements({
-    client,
-    timers,
-    stream,
-    leftMs,
-    pauseMs,
-    isClosed: () => isClosed,
-  })
-
-  function accept(message: PulledMessage, leasedAtMs: number): void {
-    const entry: InFlightMessage = { message, leasedAtMs, state: 'held' }
-    if (leftMs(entry) <= renewEveryMs) return // the process stood still: the message is redelivered
-    const isWanted = !stopping.signal.aborted && capacity() > 0
-    const receipt = `${name}:${receipts++}`
-    inFlight.set(receipt, entry)
-    options.delivered(receipt, message, isWanted)
+  constructor(options: StreamConsumerOptions) {
+    this.#options = options
+    const { client, stream } = options
+    const { timers, random } = options.runtime
+    this.#pending = pendingReadsOf(client.connection)
+    this.#changed = notifier(timers)
+    this.#name = random.id('nats-consumer')
+    this.#pullOutage = client.outages(`the consumer of the NATS stream ${stream.name}`)
+    this.#renewalOutage = client.outages(
+      `the heartbeat for messages of the NATS stream ${stream.name}`,
+    )
+    this.#ttlMs = options.ttlMs
+    this.#renewEveryMs = Math.floor(this.#ttlMs / 4)
+    this.#acks = acknowledgements({
+      client,
+      timers,
+      stream,
+      leftMs: (entry) => this.#leftMs(entry),
+      pauseMs: (failures) => this.#pauseMs(failures),
+      isClosed: () => this.#isClosed,
+    })
+    this.#running = this.#run()
   }
 
-  async function prepare(): Promise<Sources> {
-    const sources = await options.prepare()
-    ttlMs = Math.min(options.ttlMs, sources.main.leaseMs, sources.side?.leaseMs ?? options.ttlMs)
-    renewEveryMs = Math.max(1, Math.floor(ttlMs / 4))
-    if (!isRenewing) void renewLeases()
-    isRenewing = true
+  async end(
+    receipt: string,
+    decide: (message: PulledMessage) => AckAction,
+  ): Promise<'settled' | 'lost'> {
+    const entry = this.#inFlight.get(receipt)
+    if (entry === undefined || entry.state === 'ending') return 'lost'
+    const isHeld = entry.state === 'held'
+    entry.state = 'ending'
+    const action = isHeld ? decide(entry.message) : undefined
+    let isSettled = false
+    if (action !== undefined && isPlainAck(action)) {
+      this.#unconfirmed += 1
+      this.#changed.notify()
+      isSettled = await this.#acks.confirm(entry)
+      this.#unconfirmed -= 1
+    } else if (action !== undefined) isSettled = await this.#acks.acknowledge(entry, action)
+    this.#inFlight.delete(receipt)
+    this.#changed.notify()
+    return isSettled ? 'settled' : 'lost'
+  }
+
+  /** Resolves when nothing is in flight. */
+  stop(): Promise<void> {
+    this.#stopping.abort()
+    return this.#running
+  }
+
+  /** Releases the messages in flight, and stops. */
+  close(): Promise<void> {
+    this.#isClosed = true
+    this.#stopping.abort()
+    for (const [receipt, { state }] of this.#inFlight) {
+      void this.end(receipt, () => ({ againInMs: 0 }))
+      if (state === 'held') this.#options.lost(receipt)
+    }
+    return this.#running
+  }
+
+  #capacity(): number {
+    const { inFlightMax } = this.#options
+    return inFlightMax - this.#inFlight.size + Math.min(this.#unconfirmed, inFlightMax)
+  }
+
+  #leftMs({ leasedAtMs }: InFlightMessage): number {
+    const { clock } = this.#options.runtime
+    return leasedAtMs + this.#ttlMs * safeLeaseFraction - clock.monotonicMs()
+  }
+
+  #pauseMs(failures: number): number {
+    const { random } = this.#options.runtime
+    return backoffMs(backoff, random, 'nats-consumer', failures)
+  }
+
+  #accept(message: PulledMessage, leasedAtMs: number): void {
+    const entry: InFlightMessage = { message, leasedAtMs, state: 'held' }
+    if (this.#leftMs(entry) <= this.#renewEveryMs) return // the process stood still: the message is redelivered
+    const isWanted = !this.#stopping.signal.aborted && this.#capacity() > 0
+    const receipt = `${this.#name}:${this.#receipts}`
+    this.#receipts += 1
+    this.#inFlight.set(receipt, entry)
+    this.#options.delivered(receipt, message, isWanted)
+  }
+
+  async #prepare(): Promise<Sources> {
+    const sources = await this.#options.prepare()
+    this.#ttlMs = Math.min(
+      this.#options.ttlMs,
+      sources.main.leaseMs,
+      sources.side?.leaseMs ?? this.#options.ttlMs,
+    )
+    this.#renewEveryMs = Math.max(1, Math.floor(this.#ttlMs / 4))
+    if (!this.#isRenewing) void this.#renewLeases()
+    this.#isRenewing = true
     return sources
   }
 
-  function pullCount(): number {
-    const free = Math.min(pullMax, capacity())
+  #pullCount(): number {
+    const { takeLimit } = this.#options
+    const free = Math.min(pullMax, this.#capacity())
     if (takeLimit === undefined || free <= 0) return free
-    const held = inFlight.size - unconfirmed
-    const count = takeLimit.reserve({ free, inFlight: held, responseSizeMax: pending.pullBytes() })
+    const held = this.#inFlight.size - this.#unconfirmed
+    const count = takeLimit.reserve({
+      free,
+      inFlight: held,
+      responseSizeMax: this.#pending.pullBytes(),
+    })
     // A pull may wait for seconds, and `pending` bounds all pulls together.
     takeLimit.release()
     return count
   }
 
   /** @returns The number of messages received, or `undefined` if no pull was sent. */
-  async function pullFrom(source: PullSource, waitMs: number): Promise<number | undefined> {
-    const { signal } = stopping
+  async #pullFrom(source: PullSource, waitMs: number): Promise<number | undefined> {
+    const { client } = this.#options
+    const { clock, timers } = this.#options.runtime
+    const { signal } = this.#stopping
     await client.nextTick() // one pull for the capacity freed in a turn
-    changed.clear()
-    const count = pullCount()
+    this.#changed.clear()
+    const count = this.#pullCount()
     const sentMs = clock.monotonicMs()
-    const arrived = (message: PulledMessage): void => accept(message, sentMs)
+    const arrived = (message: PulledMessage): void => this.#accept(message, sentMs)
     if (signal.aborted) return undefined
     if (count > 0) return pull(client, timers, { source, count, waitMs, signal, arrived })
-    await changed.wait({ signal, timeoutMs: pullMsMax })
+    await this.#changed.wait({ signal, timeoutMs: pullMsMax })
     return undefined
   }
 
-  async function pullLoop(): Promise<void> {
-    const { signal } = stopping
+  async #pullLoop(): Promise<void> {
+    const { clock, timers } = this.#options.runtime
+    const { signal } = this.#stopping
     let sources: Sources | undefined
+    let prepares = 0
+    let prepareAtMs = 0
+    let failures = 0
     let sideAtMs = 0
     let isSideBusy = false
+    // The two sources take turns, so that neither starves.
     let wasSide = false
-    for (let failures = 0, prepareAtMs = 0, prepares = 0; !signal.aborted; ) {
+    while (!signal.aborted) {
       try {
         if (sources === undefined || failures > 0 || clock.monotonicMs() >= prepareAtMs) {
-          sources = await prepare()
-          prepareAtMs = clock.monotonicMs() + Math.min(100 * 4 ** prepares++, prepareEveryMs)
+          sources = await this.#prepare()
+          prepareAtMs = clock.monotonicMs() + Math.min(100 * 4 ** prepares, prepareEveryMs)
+          prepares += 1
         }
         const { main, side } = sources
-        if (side !== undefined && !wasSide && (isSideBusy || clock.monotonicMs() >= sideAtMs)) {
-          const received = await pullFrom(side, 0)
+        const isSideDue = isSideBusy || clock.monotonicMs() >= sideAtMs
+        if (side !== undefined && !wasSide && isSideDue) {
+          const received = await this.#pullFrom(side, 0)
           if (received === undefined) continue
           isSideBusy = received > 0
           sideAtMs = clock.monotonicMs() + sidePollMs
           wasSide = true
           continue
         }
-        const waitMs = Math.min(renewEveryMs, side === undefined ? pullMsMax : sidePollMs)
-        if ((await pullFrom(main, side && isSideBusy ? 0 : waitMs)) === undefined) continue
+        const waitMs = Math.min(this.#renewEveryMs, side === undefined ? pullMsMax : sidePollMs)
+        const received = await this.#pullFrom(main, side && isSideBusy ? 0 : waitMs)
+        if (received === undefined) continue
         wasSide = false
         failures = 0
-        pulling.recovered()
+        this.#pullOutage.recovered()
       } catch (error) {
-        if (!signal.aborted) pulling.failed(error)
+        if (!signal.aborted) this.#pullOutage.failed(error)
         wasSide = !wasSide // a source that fails must not stop the other
-        await sleep(timers, pauseMs(++failures), { signal }).catch(() => {}) // rejects only on stop
+        failures += 1
+        await sleep(timers, this.#pauseMs(failures), { signal }).catch(() => {}) // rejects only on stop
       }
     }
   }
 
-  function lose(receipt: string, entry: InFlightMessage): void {
+  #lose(receipt: string, entry: InFlightMessage): void {
     entry.state = 'lost'
-    options.lost(receipt)
+    this.#options.lost(receipt)
   }
 
-  function renew(entry: InFlightMessage): void {
+  #renew(entry: InFlightMessage): void {
+    const { clock } = this.#options.runtime
     const sentMs = clock.monotonicMs()
     const renewed = (): void => {
       // A late reply may refer to another consumer's delivery.
-      if (leftMs(entry) > 0) entry.leasedAtMs = Math.max(entry.leasedAtMs, sentMs)
+      if (this.#leftMs(entry) > 0) entry.leasedAtMs = Math.max(entry.leasedAtMs, sentMs)
     }
-    renewing.track(client.request(entry.message.reply, '+WPI')).then(renewed, () => {}) // `track` reports it
+    this.#renewalOutage
+      .track(this.#options.client.request(entry.message.reply, '+WPI'))
+      .then(renewed, () => {}) // `track` reports it
   }
 
-  async function renewLeases(): Promise<void> {
-    const { signal } = ended
+  async #renewLeases(): Promise<void> {
+    const { timers } = this.#options.runtime
+    const { signal } = this.#ended
     while (!signal.aborted) {
-      let nextMs = renewEveryMs
-      for (const [receipt, entry] of inFlight) {
+      let nextMs = this.#renewEveryMs
+      for (const [receipt, entry] of this.#inFlight) {
         if (entry.state !== 'held') continue
-        const left = leftMs(entry)
-        if (left <= 0) lose(receipt, entry)
+        const left = this.#leftMs(entry)
+        if (left <= 0) this.#lose(receipt, entry)
         else {
-          renew(entry)
+          this.#renew(entry)
           nextMs = Math.min(nextMs, Math.ceil(left))
         }
       }
@@ -189,48 +274,11 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     }
   }
 
-  const end: StreamConsumer['end'] = async (receipt, decide) => {
-    const entry = inFlight.get(receipt)
-    if (entry === undefined || entry.state === 'ending') return 'lost'
-    const isHeld = entry.state === 'held'
-    entry.state = 'ending'
-    const action = isHeld ? decide(entry.message) : undefined
-    const isDone = action !== undefined && !('againInMs' in action) && action.copy === undefined
-    if (isDone) {
-      unconfirmed += 1
-      changed.notify()
-    }
-    const isSettled =
-      action !== undefined && (await (isDone ? confirm(entry) : acknowledge(entry, action)))
-    if (isDone) unconfirmed -= 1
-    inFlight.delete(receipt)
-    changed.notify()
-    return isSettled ? 'settled' : 'lost'
-  }
-
-  async function run(): Promise<void> {
-    const removePuller = pending.addPuller()
-    await pullLoop()
+  async #run(): Promise<void> {
+    const removePuller = this.#pending.addPuller()
+    await this.#pullLoop()
     removePuller()
-    while (inFlight.size > 0) await changed.wait()
-    ended.abort()
-  }
-  const running = run()
-
-  return {
-    end,
-    stop() {
-      stopping.abort()
-      return running
-    },
-    close() {
-      isClosed = true
-      stopping.abort()
-      for (const [receipt, { state }] of inFlight) {
-        void end(receipt, () => ({ againInMs: 0 }))
-        if (state === 'held') options.lost(receipt)
-      }
-      return running
-    },
+    while (this.#inFlight.size > 0) await this.#changed.wait()
+    this.#ended.abort()
   }
 }

@@ -14,6 +14,8 @@ import type {
   Settlement,
 } from '../../../core/ports/queue-store.ts'
 import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import { ensureDurable, ownDurable, type PullSource, toPullSource } from '../durables.ts'
@@ -21,7 +23,7 @@ import { decodeEnvelope, decodeWithSubject, type Envelope } from '../envelope.ts
 import type { Destination } from '../existing/destination.ts'
 import type { NatsStreams, Stream } from '../streams.ts'
 import type { AckAction } from './acknowledgements.ts'
-import { type Sources, type StreamConsumer, streamConsumer } from './consumer.ts'
+import { type Sources, StreamConsumer } from './consumer.ts'
 import type { PulledMessage } from './pull.ts'
 import type { QueueStreams } from './queue-streams.ts'
 
@@ -33,10 +35,6 @@ export interface QueueConsumerOptions {
   readonly theirs: Destination | undefined
   readonly options: ReceiveOptions
   readonly receiver: Receiver
-}
-
-export interface QueueConsumer extends Inflow {
-  close(): Promise<void>
 }
 
 const moverOptions = { inFlightMax: 100, ttlMs: 10_000 }
@@ -52,192 +50,251 @@ const uncountedRetry: Settlement = { outcome: 'retry', delayMs: 0, counts: false
 const isLastDelivery = ({ deliveries, source }: PulledMessage): boolean =>
   deliveries >= source.deliveriesMax
 
-export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer {
-  const { client, streams, own: managed, theirs: external, options, receiver } = params
-  const { runtime, observer } = params.context
-  const { clock, timers } = runtime
-  const stream = external?.stream ?? managed.ready
-  const rescuing = client.outages(
-    `copying messages at max_deliver of the NATS stream ${stream.name}`,
-  )
+export class QueueConsumer implements Inflow {
+  readonly #params: QueueConsumerOptions
+  readonly #managed: QueueStreams
+  readonly #external: Destination | undefined
+  readonly #runtime: Runtime
+  readonly #stream: Stream
+  readonly #rescueOutage: Outage
   /** Receipts that the receiver has not seen. */
-  const unseen = new Set<string>()
+  readonly #unseen = new Set<string>()
   /**
    * By message id, the settlements that store a copy. The copy can arrive before its original is acknowledged, and a handler
    * that crashed then would leave both in the queue.
    */
-  const replacing = new Map<string, Promise<unknown>>()
-  let mover: StreamConsumer | undefined
-  let isStopping = false
-  let hasManaged = external === undefined
-  let isLimitReported = false
+  readonly #replacing = new Map<string, Promise<unknown>>()
+  readonly #consumer: StreamConsumer
+  #mover: StreamConsumer | undefined
+  #isStopping = false
+  /** Whether Holdfast's own streams of this queue exist. */
+  #hasManaged: boolean
+  #isLimitReported = false
 
-  const isExternal = ({ source }: PulledMessage): boolean => source.stream === external?.stream
-  const decode = (pulled: PulledMessage): Envelope =>
-    isExternal(pulled) ? decodeWithSubject(pulled) : decodeEnvelope(pulled)
-
-  async function put(to: Stream, envelope: Envelope): Promise<void> {
-    if (!hasManaged) await managed.declare({})
-    await managed.put(to, envelope)
+  constructor(params: QueueConsumerOptions) {
+    this.#params = params
+    const { client, own: managed, theirs: external, options } = params
+    this.#managed = managed
+    this.#external = external
+    const { runtime } = params.context
+    this.#runtime = runtime
+    this.#stream = external?.stream ?? managed.ready
+    this.#rescueOutage = client.outages(
+      `copying messages at max_deliver of the NATS stream ${this.#stream.name}`,
+    )
+    this.#hasManaged = external === undefined
+    this.#consumer = new StreamConsumer({
+      ...options,
+      client,
+      runtime,
+      stream: this.#stream,
+      prepare: () => this.#prepare(),
+      delivered: (receipt, pulled, isWanted) => this.#onDelivered(receipt, pulled, isWanted),
+      lost: (receipt) => this.#onLost(receipt),
+    })
+    if (external === undefined) this.#mover = this.#moveDelayed()
   }
-  const requeue = (envelope: Envelope, delayMs: number): Promise<void> =>
-    delayMs > 0
-      ? put(managed.delayed, { ...envelope, delayMs })
-      : put(managed.ready, { ...envelope, delayMs: undefined })
 
-  async function managedSource(target: Stream, ttlMs: number): Promise<PullSource> {
-    await managed.declare({})
+  readonly settle = (receipt: string, settlement: Settlement): Promise<'settled' | 'lost'> => {
+    let original: PulledMessage | undefined
+    const settling = this.#consumer.end(receipt, (pulled) => {
+      const action = this.#toAckAction(pulled, settlement)
+      if ('copy' in action) original = pulled
+      return action
+    })
+    return original === undefined ? settling : this.#trackReplacement(original, settling)
+  }
+
+  readonly stop = (): Promise<void> => {
+    this.#isStopping = true
+    // The mover stops last: its pulls show `stats` that a consumer is alive.
+    return this.#consumer.stop().finally(() => this.#mover?.stop())
+  }
+
+  async close(): Promise<void> {
+    this.#isStopping = true
+    await Promise.all([this.#consumer.close(), this.#mover?.close()])
+  }
+
+  #isExternal({ source }: PulledMessage): boolean {
+    return source.stream === this.#external?.stream
+  }
+
+  #decode(pulled: PulledMessage): Envelope {
+    return this.#isExternal(pulled) ? decodeWithSubject(pulled) : decodeEnvelope(pulled)
+  }
+
+  async #put(to: Stream, envelope: Envelope): Promise<void> {
+    if (!this.#hasManaged) await this.#managed.declare({})
+    await this.#managed.put(to, envelope)
+  }
+
+  #requeue(envelope: Envelope, delayMs: number): Promise<void> {
+    return delayMs > 0
+      ? this.#put(this.#managed.delayed, { ...envelope, delayMs })
+      : this.#put(this.#managed.ready, { ...envelope, delayMs: undefined })
+  }
+
+  async #managedSource(target: Stream, ttlMs: number): Promise<PullSource> {
+    await this.#managed.declare({})
     const durable = ownDurable(target)
-    return toPullSource(durable, await ensureDurable(streams, durable, ttlMs))
+    return toPullSource(durable, await ensureDurable(this.#params.streams, durable, ttlMs))
   }
 
   /** A user who may only consume cannot create Holdfast's streams. That is reported when a message needs them. */
-  async function sideSource(): Promise<PullSource | undefined> {
-    const side = await managedSource(managed.ready, options.ttlMs).catch((error: unknown) => {
-      if (outcomeOf(error) === 'invalid') return undefined
-      client.outages(`the consumer of the NATS stream ${managed.ready.name}`).failed(error)
-    })
-    hasManaged = side !== undefined
+  async #sideSource(): Promise<PullSource | undefined> {
+    const { options, client } = this.#params
+    const side = await this.#managedSource(this.#managed.ready, options.ttlMs).catch(
+      (error: unknown) => {
+        if (outcomeOf(error) === 'invalid') return undefined
+        client.outages(`the consumer of the NATS stream ${this.#managed.ready.name}`).failed(error)
+      },
+    )
+    this.#hasManaged = side !== undefined
     if (side === undefined) return undefined
-    client.outages(`the consumer of the NATS stream ${managed.ready.name}`).recovered()
-    if (!isStopping) mover ??= moveDelayed()
+    client.outages(`the consumer of the NATS stream ${this.#managed.ready.name}`).recovered()
+    if (!this.#isStopping) this.#mover ??= this.#moveDelayed()
     return side
   }
 
-  async function prepare(): Promise<Sources> {
+  async #prepare(): Promise<Sources> {
+    const { options } = this.#params
+    const { observer } = this.#params.context
     const main =
-      external === undefined
-        ? await managedSource(managed.ready, options.ttlMs)
-        : toPullSource(external.durable(), await external.open(undefined, options.ttlMs))
+      this.#external === undefined
+        ? await this.#managedSource(this.#managed.ready, options.ttlMs)
+        : toPullSource(
+            this.#external.durable(),
+            await this.#external.open(undefined, options.ttlMs),
+          )
     const { name, deliveriesMax } = main
-    if (Number.isFinite(deliveriesMax) && !isLimitReported) {
-      isLimitReported = true
-      observer.event('deliveriesLimited', { consumer: name, stream: stream.name, deliveriesMax })
+    if (Number.isFinite(deliveriesMax) && !this.#isLimitReported) {
+      this.#isLimitReported = true
+      observer.event('deliveriesLimited', {
+        consumer: name,
+        stream: this.#stream.name,
+        deliveriesMax,
+      })
     }
-    return { main, side: external && (await sideSource()) }
+    return { main, side: this.#external && (await this.#sideSource()) }
   }
 
-  function toAckAction(pulled: PulledMessage, settlement: Settlement): AckAction {
+  #toAckAction(pulled: PulledMessage, settlement: Settlement): AckAction {
     if (settlement.outcome === 'done') return {}
-    const envelope = decode(pulled)
+    const envelope = this.#decode(pulled)
     const attempts = envelope.attempts + pulled.deliveries
     if (settlement.outcome === 'dead') {
-      return { copy: () => put(managed.dead, { ...envelope, attempts, reason: settlement.reason }) }
+      return {
+        copy: () =>
+          this.#put(this.#managed.dead, { ...envelope, attempts, reason: settlement.reason }),
+      }
     }
     const { delayMs, counts = true } = settlement
-    const needsCopy = isExternal(pulled) ? !counts && hasManaged : !counts || delayMs > 0
+    // A negative acknowledgement counts as a delivery. Only in an existing stream does it also carry a delay.
+    const needsCopy = this.#isExternal(pulled)
+      ? !counts && this.#hasManaged
+      : !counts || delayMs > 0
     if (!needsCopy && !isLastDelivery(pulled)) return { againInMs: delayMs }
     return {
-      copy: () => requeue({ ...envelope, attempts: attempts - (counts ? 0 : 1) }, delayMs),
+      copy: () => this.#requeue({ ...envelope, attempts: attempts - (counts ? 0 : 1) }, delayMs),
       otherwiseInMs: Math.max(delayMs, redeliveryMinMs),
     }
   }
 
-  function trackReplacement<T>(original: PulledMessage, settling: Promise<T>): Promise<T> {
-    const { id } = decode(original).message
-    replacing.set(id, settling)
-    return settling.finally(() => replacing.get(id) === settling && replacing.delete(id))
-  }
-
-  const settle: Inflow['settle'] = (receipt, settlement) => {
-    let original: PulledMessage | undefined
-    const settling = consumer.end(receipt, (pulled) => {
-      const action = toAckAction(pulled, settlement)
-      if ('copy' in action) original = pulled
-      return action
+  #trackReplacement<T>(original: PulledMessage, settling: Promise<T>): Promise<T> {
+    const { id } = this.#decode(original).message
+    this.#replacing.set(id, settling)
+    return settling.finally(() => {
+      if (this.#replacing.get(id) === settling) this.#replacing.delete(id)
     })
-    return original === undefined ? settling : trackReplacement(original, settling)
   }
 
-  function deliver(receipt: string, pulled: PulledMessage): void {
-    const { message, attempts, publishedAtMs } = decode(pulled)
-    receiver.delivered({ message, receipt, attempt: attempts + pulled.deliveries, publishedAtMs })
+  #deliver(receipt: string, pulled: PulledMessage): void {
+    const { message, attempts, publishedAtMs } = this.#decode(pulled)
+    this.#params.receiver.delivered({
+      message,
+      receipt,
+      attempt: attempts + pulled.deliveries,
+      publishedAtMs,
+    })
   }
 
-  async function deliverAfter(
+  async #deliverAfter(
     settling: Promise<unknown>,
     receipt: string,
     pulled: PulledMessage,
   ): Promise<void> {
-    unseen.add(receipt)
+    this.#unseen.add(receipt)
     await settling
-    if (unseen.delete(receipt) && !isStopping) deliver(receipt, pulled)
-    else await settle(receipt, uncountedRetry)
+    const isHeld = this.#unseen.delete(receipt)
+    if (isHeld && !this.#isStopping) this.#deliver(receipt, pulled)
+    else await this.settle(receipt, uncountedRetry)
   }
 
   /** A crash during the last delivery would strand the message, so a copy is handled instead. */
-  async function rescue(receipt: string, pulled: PulledMessage): Promise<void> {
-    const envelope = decode(pulled)
+  async #rescue(receipt: string, pulled: PulledMessage): Promise<void> {
+    const envelope = this.#decode(pulled)
     const copy = { ...envelope, attempts: envelope.attempts + pulled.deliveries - 1 }
-    unseen.add(receipt)
-    const isCopied = await rescuing.track(requeue(copy, 0)).then(
+    this.#unseen.add(receipt)
+    const isCopied = await this.#rescueOutage.track(this.#requeue(copy, 0)).then(
       () => true,
       () => false, // `track` has reported it
     )
-    const isHeld = unseen.delete(receipt)
-    if (!isCopied && isHeld && !isStopping) deliver(receipt, pulled)
-    else await settle(receipt, isCopied ? { outcome: 'done' } : uncountedRetry)
+    const isHeld = this.#unseen.delete(receipt)
+    if (!isCopied && isHeld && !this.#isStopping) this.#deliver(receipt, pulled)
+    else await this.settle(receipt, isCopied ? { outcome: 'done' } : uncountedRetry)
   }
 
   /** The server keeps the timer of what is not due, so any consumer can move it later. */
-  function moveDelayed(): StreamConsumer {
-    function move(pulled: PulledMessage): AckAction {
-      const envelope = decodeEnvelope(pulled)
-      const { delayMs = 0 } = envelope
-      const waitMs = clampRemainingMs(pulled.storedAtMs + delayMs - clock.wallMs(), delayMs)
-      if (waitMs <= 0) return { copy: () => requeue(envelope, 0) }
-      if (!isLastDelivery(pulled)) return { againInMs: Math.min(waitMs, waitMsMax) }
-      // Each copy has a shorter delay than its original, so the wait ends whatever the wall clock says.
-      const remainingMs = Math.min(waitMs, delayMs)
-      const dueMs = clock.monotonicMs() + remainingMs
-      const held = sleep(timers, Math.min(remainingMs, holdMsMax))
-      return {
-        copy: () => held.then(() => requeue(envelope, Math.ceil(dueMs - clock.monotonicMs()))),
-      }
-    }
-    const moving: StreamConsumer = streamConsumer({
+  #moveDelayed(): StreamConsumer {
+    const moving: StreamConsumer = new StreamConsumer({
       ...moverOptions,
-      client,
-      runtime,
-      stream: managed.delayed,
-      prepare: async () => ({ main: await managedSource(managed.delayed, moverOptions.ttlMs) }),
-      delivered: (receipt, pulled) => void trackReplacement(pulled, moving.end(receipt, move)),
+      client: this.#params.client,
+      runtime: this.#runtime,
+      stream: this.#managed.delayed,
+      prepare: async () => ({
+        main: await this.#managedSource(this.#managed.delayed, moverOptions.ttlMs),
+      }),
+      delivered: (receipt, pulled) =>
+        void this.#trackReplacement(
+          pulled,
+          moving.end(receipt, (message) => this.#moveIfDue(message)),
+        ),
       lost() {},
     })
     return moving
   }
 
-  const consumer = streamConsumer({
-    ...options,
-    client,
-    runtime,
-    stream,
-    prepare,
-    delivered(receipt, pulled, isWanted) {
-      const replacement = replacing.size > 0 && replacing.get(decode(pulled).message.id)
-      if (!isWanted) void settle(receipt, uncountedRetry)
-      // In our own stream with `max_deliver: 1`, the copy would be at its last delivery too.
-      else if (isLastDelivery(pulled) && (isExternal(pulled) || pulled.deliveries > 1))
-        void trackReplacement(pulled, rescue(receipt, pulled))
-      else if (replacement) void deliverAfter(replacement, receipt, pulled)
-      else deliver(receipt, pulled)
-    },
-    lost(receipt) {
-      if (!unseen.delete(receipt)) receiver.lost(receipt)
-    },
-  })
-  if (external === undefined) mover = moveDelayed()
+  #moveIfDue(pulled: PulledMessage): AckAction {
+    const { clock, timers } = this.#runtime
+    const envelope = decodeEnvelope(pulled)
+    const { delayMs = 0 } = envelope
+    const waitMs = clampRemainingMs(pulled.storedAtMs + delayMs - clock.wallMs(), delayMs)
+    if (waitMs <= 0) return { copy: () => this.#requeue(envelope, 0) }
+    if (!isLastDelivery(pulled)) return { againInMs: Math.min(waitMs, waitMsMax) }
+    // Each copy has a shorter delay than its original, so the wait ends whatever the wall clock says.
+    const remainingMs = Math.min(waitMs, delayMs)
+    const dueMs = clock.monotonicMs() + remainingMs
+    const held = sleep(timers, Math.min(remainingMs, holdMsMax))
+    return {
+      copy: () => held.then(() => this.#requeue(envelope, Math.ceil(dueMs - clock.monotonicMs()))),
+    }
+  }
 
-  return {
-    settle,
-    stop() {
-      isStopping = true
-      // The mover stops last: its pulls show `stats` that a consumer is alive.
-      return consumer.stop().finally(() => mover?.stop())
-    },
-    async close() {
-      isStopping = true
-      await Promise.all([consumer.close(), mover?.close()])
-    },
+  #onDelivered(receipt: string, pulled: PulledMessage, isWanted: boolean): void {
+    // In our own stream with `max_deliver: 1`, the copy would be at its last delivery too.
+    const needsRescue =
+      isLastDelivery(pulled) && (this.#isExternal(pulled) || pulled.deliveries > 1)
+    const replacement =
+      this.#replacing.size > 0 && this.#replacing.get(this.#decode(pulled).message.id)
+    if (!isWanted) void this.settle(receipt, uncountedRetry)
+    else if (needsRescue) void this.#trackReplacement(pulled, this.#rescue(receipt, pulled))
+    else if (replacement) void this.#deliverAfter(replacement, receipt, pulled)
+    else this.#deliver(receipt, pulled)
+  }
+
+  #onLost(receipt: string): void {
+    const wasUnseen = this.#unseen.delete(receipt)
+    if (!wasUnseen) this.#params.receiver.lost(receipt)
   }
 }

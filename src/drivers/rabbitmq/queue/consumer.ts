@@ -21,7 +21,7 @@ import { requireReceive, requireSettlement } from '../../shared/queue-arguments.
 import type { AmqpChannel, AmqpMessage } from '../client.ts'
 import { amqpError, isMissing, missingError } from '../errors.ts'
 import { decodeMessage, isUncountedRedelivery } from '../wire/message.ts'
-import { type Subscription, subscription } from '../wire/subscription.ts'
+import { Subscription } from '../wire/subscription.ts'
 import {
   Deliveries,
   type DeliveryState,
@@ -127,7 +127,7 @@ export class Consumer implements Inflow {
       try {
         const channel = await this.#connect()
         if (channel === undefined) break
-        const current = subscription(
+        const current = new Subscription(
           channel,
           this.#queueName,
           runtime,

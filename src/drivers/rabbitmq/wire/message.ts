@@ -159,7 +159,8 @@ function firstEnvelope(
   const { exchange, routingKey } = fields
   const stamp = toCount(timestamp)
   // AMQP asks for seconds, and many producers write milliseconds.
-  const at = stamp === 0 ? nowMs : Math.min(nowMs, stamp < 1e11 ? stamp * 1_000 : stamp)
+  const stampMs = stamp < 1e11 ? stamp * 1_000 : stamp
+  const at = stamp === 0 ? nowMs : Math.min(nowMs, stampMs)
   const origin = { exchange, routingKey, userId, expiration, cc: headers?.CC }
   const id = normalizeId(messageId) ?? newId()
   const isReplaced = typeof messageId === 'string' && messageId !== '' && id !== messageId
@@ -187,9 +188,10 @@ export function parseEnvelope({ headers, messageId }: AmqpProperties): Envelope 
   }
   if (typeof parsed?.id !== 'string' || typeof parsed.at !== 'number') return undefined
   if (parsed.headers !== undefined && !isTextHeaders(parsed.headers)) return undefined
-  return messageId === parsed.id || (normalizeId(messageId) ?? parsed.id) === parsed.id
-    ? parsed
-    : undefined
+  if (messageId === parsed.id) return parsed
+  // An id that is too long for AMQP is only in the envelope.
+  const id = normalizeId(messageId)
+  return id === undefined || id === parsed.id ? parsed : undefined
 }
 
 const isTextHeaders = (headers: unknown): boolean =>

@@ -42,18 +42,6 @@ export interface SendOptions {
   readonly blocked?: (() => void) | undefined
 }
 
-export interface Publisher {
-  /**
-   * @throws {UnavailableError} nothing was sent. @throws {OutcomeUnknownError} no confirm came.
-   * @throws {ConfigurationError | InvalidArgumentError} RabbitMQ refused it.
-   */
-  send(target: Target, message: EncodedMessage, options?: SendOptions): Promise<SendResult>
-  /** As `send`, but rejects as soon as an alarm holds the message up. */
-  sendNow(target: Target, message: EncodedMessage): Promise<SendResult>
-  isBlocked(): boolean
-  readonly connection: Reconnecting<AmqpConnection>
-}
-
 export const commandHeartbeat = 5
 /** RabbitMQ confirms nothing while a queue has no majority, or during an alarm. */
 const confirmTimeoutMs = 30_000
@@ -62,107 +50,165 @@ const alarmWaitMs = 10_000
 /** The operator may raise `max_message_size`. */
 const sizeLimitTtlMs = 60_000
 
-export function publisher(
-  connect: ConnectAmqp,
-  { clock, timers }: Runtime,
-  outages: Outages,
-): Publisher {
-  const channels = new Map<string, Promise<ConfirmChannel>>()
+export class Publisher {
+  readonly connection: Reconnecting<AmqpConnection>
+  readonly #runtime: Runtime
+  readonly #outages: Outages
+  /** By exchange. */
+  readonly #channels = new Map<string, Promise<ConfirmChannel>>()
   /** Includes retired channels that still wait for confirms. */
-  const open = new Set<ConfirmChannel>()
-  let alarm: string | undefined
-  const waiting = new Set<() => void>()
-  let size = { bytesMax: Number.POSITIVE_INFINITY, untilMs: 0 }
-  let frameBytes = Number.POSITIVE_INFINITY
-  let isWatching = false
-  const alarmText = (): string => `RabbitMQ blocks publishers during a resource alarm (${alarm})`
-  const pending = (): Publication[] => [...open].flatMap((channel) => [...channel.pending])
+  readonly #open = new Set<ConfirmChannel>()
+  /** Sends that wait for the end of the alarm. */
+  readonly #waiting = new Set<() => void>()
+  /** The reason of the resource alarm that blocks the connection. */
+  #alarm: string | undefined
+  /** The server's `max_message_size`, learned from a refusal. */
+  #sizeLimit = { bytesMax: Number.POSITIVE_INFINITY, untilMs: 0 }
+  #frameBytes = Number.POSITIVE_INFINITY
+  #isWatching = false
 
-  const connection = reconnectingConnection(connect, commandHeartbeat, timers, (opened) => {
-    frameBytes = frameBytesOf(opened)
-    const publishing = outages('publishing to RabbitMQ')
-    opened.on('blocked', (reason) => {
-      alarm = typeof reason === 'string' ? reason : 'no reason given'
-      publishing.failed(new UnavailableError(alarmText()))
-      for (const { blocked } of pending()) blocked?.()
-    })
-    opened.on('unblocked', () => {
-      endAlarm()
-      for (const publication of pending()) publication.sentMs = clock.monotonicMs()
-      publishing.recovered()
-    })
-    opened.on('close', endAlarm)
-  })
-
-  function endAlarm(): void {
-    alarm = undefined
-    for (const wake of waiting) wake()
+  constructor(connect: ConnectAmqp, runtime: Runtime, outages: Outages) {
+    this.#runtime = runtime
+    this.#outages = outages
+    const { timers } = runtime
+    this.connection = reconnectingConnection(connect, commandHeartbeat, timers, (opened) =>
+      this.#onConnected(opened),
+    )
   }
 
-  async function waitOutAlarm(): Promise<void> {
+  /**
+   * @throws {UnavailableError} nothing was sent. @throws {OutcomeUnknownError} no confirm came.
+   * @throws {ConfigurationError | InvalidArgumentError} RabbitMQ refused it.
+   */
+  async send(target: Target, message: EncodedMessage, options?: SendOptions): Promise<SendResult> {
+    if (this.#alarm !== undefined && options?.blocked === undefined) await this.#waitOutAlarm()
+    this.#requireAccepted(message)
+    const channel = await this.#getChannel(target.exchange).catch((error: unknown) => {
+      this.#requireAccepted(message) // an alarm also holds up the opening of a channel
+      throw error
+    })
+    this.#requireAccepted(message)
+    this.#watchTimeouts()
+    return new Promise((resolve, reject) => {
+      const { expiresInMs, blocked } = options ?? {}
+      const sentMs = this.#runtime.clock.monotonicMs()
+      const fitted = fitToFrame(message, this.#frameBytes)
+      channel.publish({ target, message: fitted, expiresInMs, blocked, sentMs, resolve, reject })
+    })
+  }
+
+  /** As `send`, but rejects as soon as an alarm holds the message up. */
+  sendNow(target: Target, message: EncodedMessage): Promise<SendResult> {
+    return new Promise((resolve, reject) => {
+      const blocked = (): void => reject(new OutcomeUnknownError(this.#alarmText()))
+      this.send(target, message, { blocked }).then(resolve, reject)
+    })
+  }
+
+  isBlocked(): boolean {
+    return this.#alarm !== undefined
+  }
+
+  #alarmText(): string {
+    return `RabbitMQ blocks publishers during a resource alarm (${this.#alarm})`
+  }
+
+  #pending(): Publication[] {
+    return [...this.#open].flatMap((channel) => [...channel.pending])
+  }
+
+  #onConnected(opened: AmqpConnection): void {
+    this.#frameBytes = frameBytesOf(opened)
+    const publishing = this.#outages('publishing to RabbitMQ')
+    opened.on('blocked', (reason) => {
+      this.#alarm = typeof reason === 'string' ? reason : 'no reason given'
+      publishing.failed(new UnavailableError(this.#alarmText()))
+      for (const { blocked } of this.#pending()) blocked?.()
+    })
+    opened.on('unblocked', () => {
+      this.#endAlarm()
+      for (const publication of this.#pending())
+        publication.sentMs = this.#runtime.clock.monotonicMs()
+      publishing.recovered()
+    })
+    opened.on('close', () => this.#endAlarm())
+  }
+
+  #endAlarm(): void {
+    this.#alarm = undefined
+    for (const wake of this.#waiting) wake()
+  }
+
+  async #waitOutAlarm(): Promise<void> {
     let wake = (): void => {}
     const ended = new Promise<void>((resolve) => {
       wake = resolve
     })
-    waiting.add(wake)
-    await settledWithin(timers, alarmWaitMs, ended)
-    waiting.delete(wake)
+    this.#waiting.add(wake)
+    await settledWithin(this.#runtime.timers, alarmWaitMs, ended)
+    this.#waiting.delete(wake)
   }
 
-  function watchTimeouts(): void {
-    if (isWatching) return
-    isWatching = true
-    const check = (): void => {
-      isWatching = false
-      for (const channel of open) {
-        for (const publication of channel.pending) {
-          if (clock.monotonicMs() - publication.sentMs < confirmTimeoutMs) break
-          if (alarm !== undefined && publication.blocked !== undefined) continue
-          const detail = alarm === undefined ? '' : `: ${alarmText()}`
-          channel.forget(publication)
-          publication.reject(
-            new OutcomeUnknownError(
-              `RabbitMQ confirmed nothing for ${confirmTimeoutMs} ms${detail}`,
-            ),
-          )
-        }
+  #watchTimeouts(): void {
+    if (this.#isWatching) return
+    this.#isWatching = true
+    this.#runtime.timers.schedule(confirmTimeoutMs / 4, () => this.#rejectOverdue(), {
+      background: true,
+    })
+  }
+
+  #rejectOverdue(): void {
+    this.#isWatching = false
+    for (const channel of this.#open) {
+      for (const publication of channel.pending) {
+        if (this.#runtime.clock.monotonicMs() - publication.sentMs < confirmTimeoutMs) break
+        const waitsOutAlarm = this.#alarm !== undefined && publication.blocked !== undefined
+        if (waitsOutAlarm) continue
+        const detail = this.#alarm === undefined ? '' : `: ${this.#alarmText()}`
+        channel.forget(publication)
+        publication.reject(
+          new OutcomeUnknownError(`RabbitMQ confirmed nothing for ${confirmTimeoutMs} ms${detail}`),
+        )
       }
-      if (pending().length > 0) watchTimeouts()
     }
-    timers.schedule(confirmTimeoutMs / 4, check, { background: true })
+    if (this.#pending().length > 0) this.#watchTimeouts()
   }
 
-  function getChannel(exchange: string): Promise<ConfirmChannel> {
-    const cached = channels.get(exchange)
+  #getChannel(exchange: string): Promise<ConfirmChannel> {
+    const cached = this.#channels.get(exchange)
     if (cached !== undefined) return cached
     const retired = (): void => {
-      if (channels.get(exchange) === opening) channels.delete(exchange)
+      if (this.#channels.get(exchange) === opening) this.#channels.delete(exchange)
     }
-    const opening = connection.get().then(async (current) => {
-      const channel: ConfirmChannel = trackConfirms(await openConfirmChannel(current, timers), {
-        retired,
-        closed(failure, unconfirmed) {
-          open.delete(channel)
-          settleUnconfirmed(failure, unconfirmed, channel.hasConfirmed())
+    const opening = this.connection.get().then(async (current) => {
+      const channel: ConfirmChannel = trackConfirms(
+        await openConfirmChannel(current, this.#runtime.timers),
+        {
+          retired,
+          closed: (failure, unconfirmed) => {
+            this.#open.delete(channel)
+            this.#settleUnconfirmed(failure, unconfirmed, channel.hasConfirmed())
+          },
         },
-      })
-      open.add(channel)
+      )
+      this.#open.add(channel)
       return channel
     })
     opening.catch(retired) // its callers get the error
-    channels.set(exchange, opening)
+    this.#channels.set(exchange, opening)
     return opening
   }
 
   /** RabbitMQ may have stored what came before the message that it refused, and has ignored what came after. */
-  function settleUnconfirmed(
+  #settleUnconfirmed(
     failure: unknown,
     unconfirmed: readonly Publication[],
     hasConfirmed: boolean,
   ): void {
     const text = failure === undefined ? '' : errorMessage(failure)
     const bytesMax = Number(/larger than (?:configured )?max size (\d+)/.exec(text)?.[1])
-    if (bytesMax > 0) size = { bytesMax, untilMs: clock.monotonicMs() + sizeLimitTtlMs }
+    if (bytesMax > 0)
+      this.#sizeLimit = { bytesMax, untilMs: this.#runtime.clock.monotonicMs() + sizeLimitTtlMs }
     const isExchangeError = isMissing(failure) || (isForbidden(failure) && !text.includes('topic '))
     const isCause = ({ target, message }: Publication, index: number): boolean => {
       // A channel that has worked can have lost its permission or its exchange at any of them.
@@ -179,51 +225,23 @@ export function publisher(
       else if (isForbidden(failure) && isCause(publication, index))
         publication.reject(amqpError(failure))
       else
-        send(publication.target, publication.message, publication).then(
+        this.send(publication.target, publication.message, publication).then(
           publication.resolve,
           publication.reject,
         )
     }
   }
 
-  function requireAccepted({ content }: EncodedMessage): void {
-    if (alarm !== undefined) throw new UnavailableError(alarmText())
-    if (content.length <= size.bytesMax || clock.monotonicMs() > size.untilMs) return
-    throw new InvalidArgumentError(
-      `the message has ${content.length} bytes; expected at most ${size.bytesMax}, the max_message_size of RabbitMQ`,
-      { details: { bytes: content.length, bytesMax: size.bytesMax } },
+  #requireAccepted({ content }: EncodedMessage): void {
+    if (this.#alarm !== undefined) throw new UnavailableError(this.#alarmText())
+    if (
+      content.length <= this.#sizeLimit.bytesMax ||
+      this.#runtime.clock.monotonicMs() > this.#sizeLimit.untilMs
     )
-  }
-
-  async function send(
-    target: Target,
-    message: EncodedMessage,
-    options?: SendOptions,
-  ): Promise<SendResult> {
-    if (alarm !== undefined && options?.blocked === undefined) await waitOutAlarm()
-    requireAccepted(message)
-    const channel = await getChannel(target.exchange).catch((error: unknown) => {
-      requireAccepted(message) // an alarm also holds up the opening of a channel
-      throw error
-    })
-    requireAccepted(message)
-    watchTimeouts()
-    return new Promise((resolve, reject) => {
-      const { expiresInMs, blocked } = options ?? {}
-      const sentMs = clock.monotonicMs()
-      const fitted = fitToFrame(message, frameBytes)
-      channel.publish({ target, message: fitted, expiresInMs, blocked, sentMs, resolve, reject })
-    })
-  }
-
-  return {
-    send,
-    sendNow: (target, message) =>
-      new Promise((resolve, reject) => {
-        const blocked = (): void => reject(new OutcomeUnknownError(alarmText()))
-        send(target, message, { blocked }).then(resolve, reject)
-      }),
-    isBlocked: () => alarm !== undefined,
-    connection,
+      return
+    throw new InvalidArgumentError(
+      `the message has ${content.length} bytes; expected at most ${this.#sizeLimit.bytesMax}, the max_message_size of RabbitMQ`,
+      { details: { bytes: content.length, bytesMax: this.#sizeLimit.bytesMax } },
+    )
   }
 }

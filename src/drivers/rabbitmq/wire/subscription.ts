@@ -20,167 +20,200 @@ const burst = { count: 30, drainMs: 500 } as const
 /** How long a cancellation waits for deliveries that are under way. */
 const idle = { quietMs: 250, waitMsMax: 750, pollMs: 5 } as const
 
-export interface Subscription {
+export class Subscription {
   /** Resolves when the channel has closed, which requeues its unacknowledged messages. */
   readonly ended: Promise<void>
-  isClosed(): boolean
-  /** Whether the server has accepted the consumer. */
-  hasBegun(): boolean
-  /** Why it has ended. */
-  failure(): unknown
-  /** Raises the prefetch count to this total. It never lowers it. */
-  raisePrefetch(prefetch: number): void
-  /** Allows this many additional messages. The value can only grow, or be reset to 0. */
-  setExtraPrefetch(extra: number): void
-  /** @returns `false` if the channel closed before the server confirmed receipt. */
-  settle(message: AmqpMessage, kind: AckKind): Promise<boolean>
-  /** Stops new deliveries. */
-  cancel(): Promise<void>
-  close(): Promise<void>
-}
-
-export function subscription(
-  channel: AmqpChannel,
-  queue: string,
-  { clock, timers }: Runtime,
-  onMessage: (from: Subscription, message: AmqpMessage) => void,
-  onStarted: () => void,
-): Subscription {
-  const consumers: Promise<string | undefined>[] = []
-  const extras: Promise<string | undefined>[] = []
-  let extraPrefetch = 0
-  let ackCount = 0
-  let unacked = 0
-  let activeMs = Number.NEGATIVE_INFINITY
+  readonly #channel: AmqpChannel
+  readonly #queue: string
+  readonly #runtime: Runtime
+  readonly #onMessage: (from: Subscription, message: AmqpMessage) => void
+  readonly #onStarted: () => void
+  /** The tags of the AMQP consumers that make up the prefetch count, and of those for the extra prefetch. */
+  readonly #consumers: Promise<string | undefined>[] = []
+  readonly #extras: Promise<string | undefined>[] = []
+  readonly #confirmAcks: (ack: undefined) => Promise<boolean>
+  #extraPrefetch = 0
+  /** Since the cancellation began. */
+  #ackCount = 0
+  #unacked = 0
+  /** The time of the last delivery or acknowledgement. */
+  #activeMs = Number.NEGATIVE_INFINITY
   /** Acknowledgements wait until a cancellation has finished. */
-  let cancelling: Promise<void> | undefined
-  let isClosed = false
-  let hasBegun = false
-  let prefetch = 0
-  let failure: unknown
-  channel.on('error', (error) => {
-    failure ??= error
-  })
-  let end = (): void => {}
-  const ended = new Promise<void>((resolve) => {
-    end = () => {
-      isClosed = true
-      resolve()
-    }
-  })
-  channel.on('close', end)
-  const close = async (): Promise<void> => {
-    await closeChannel(channel, timers)
-    end()
+  #cancelling: Promise<void> | undefined
+  #isClosed = false
+  #hasBegun = false
+  #prefetch = 0
+  #failure: unknown
+  #resolveEnded: (() => void) | undefined
+
+  constructor(
+    channel: AmqpChannel,
+    queue: string,
+    runtime: Runtime,
+    onMessage: (from: Subscription, message: AmqpMessage) => void,
+    onStarted: () => void,
+  ) {
+    this.#channel = channel
+    this.#queue = queue
+    this.#runtime = runtime
+    this.#onMessage = onMessage
+    this.#onStarted = onStarted
+    const { timers } = runtime
+    channel.on('error', (error) => {
+      this.#failure ??= error
+    })
+    this.ended = new Promise<void>((resolve) => {
+      this.#resolveEnded = resolve
+    })
+    channel.on('close', () => this.#onClosed())
+    this.#confirmAcks = createBatcher<undefined, boolean>({
+      defer: timers.defer,
+      sizeMax: 1_000,
+      inFlightMax: 4,
+      send: async (acks) => {
+        const isConfirmed = await withTimeout(timers, channel.prefetch(1)).then(
+          () => true,
+          (error) => this.#fail(error),
+        )
+        return acks.map(() => isConfirmed === true)
+      },
+    })
   }
-  async function fail(error: unknown): Promise<undefined> {
-    failure ??= error
-    if (!isClosed) await close()
+
+  isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Whether the server has accepted the consumer. */
+  hasBegun(): boolean {
+    return this.#hasBegun
+  }
+
+  /** Why it has ended. */
+  failure(): unknown {
+    return this.#failure ?? new Error('the channel was closed')
+  }
+
+  /** Raises the prefetch count to this total. It never lowers it. */
+  raisePrefetch(wanted: number): void {
+    const more = wanted - this.#prefetch
+    if (more <= 0 || this.#isClosed) return
+    this.#prefetch = wanted
+    this.#consumers.push(this.#consume(more))
+  }
+
+  /** Allows this many additional messages. The value can only grow, or be reset to 0. */
+  setExtraPrefetch(extra: number): void {
+    if (extra === 0 && this.#extraPrefetch > 0) {
+      void this.#cancelWhenIdle(this.#extras.splice(0), this.#prefetch + this.#extraPrefetch)
+      this.#extraPrefetch = 0
+    } else if (extra > this.#extraPrefetch && !this.#isClosed) {
+      this.#extras.push(this.#consume(extra - this.#extraPrefetch))
+      this.#extraPrefetch = extra
+    }
+  }
+
+  /** @returns `false` if the channel closed before the server confirmed receipt. */
+  async settle(message: AmqpMessage, kind: AckKind): Promise<boolean> {
+    if (this.#cancelling !== undefined) await this.#cancelling
+    if (this.#isClosed) return false
+    this.#ackCount += 1
+    this.#unacked -= 1
+    this.#activeMs = this.#runtime.clock.monotonicMs()
+    try {
+      if (kind === 'ack') this.#channel.ack(message)
+      else this.#channel.nack(message, false, kind === 'requeue')
+      return await this.#confirmAcks(undefined)
+    } catch {
+      return false // it is closing
+    }
+  }
+
+  /** Stops new deliveries. */
+  async cancel(): Promise<void> {
+    this.#ackCount = 0
+    await this.#cancelWhenIdle(
+      [...this.#consumers, ...this.#extras.splice(0)],
+      this.#prefetch + this.#extraPrefetch,
+    )
+  }
+
+  async close(): Promise<void> {
+    if (this.#ackCount >= burst.count)
+      await settledWithin(this.#runtime.timers, burst.drainMs, this.ended)
+    await this.#closeNow()
+  }
+
+  #onClosed(): void {
+    this.#isClosed = true
+    this.#resolveEnded?.()
+  }
+
+  async #closeNow(): Promise<void> {
+    await closeChannel(this.#channel, this.#runtime.timers)
+    this.#onClosed()
+  }
+
+  async #fail(error: unknown): Promise<undefined> {
+    this.#failure ??= error
+    if (!this.#isClosed) await this.#closeNow()
   }
 
   /** A prefetch count applies only to consumers created after it, so each increase needs a new consumer. */
-  async function consume(count: number): Promise<string | undefined> {
+  async #consume(count: number): Promise<string | undefined> {
+    const { timers, clock } = this.#runtime
     try {
-      const prefetched = channel.prefetch(count)
-      const consumed = channel.consume(queue, deliver)
+      const prefetched = this.#channel.prefetch(count)
+      const consumed = this.#channel.consume(this.#queue, (message) => this.#deliver(message))
       const [, { consumerTag }] = await withTimeout(timers, Promise.all([prefetched, consumed]))
-      hasBegun = true
-      activeMs = clock.monotonicMs()
-      onStarted()
+      this.#hasBegun = true
+      this.#activeMs = clock.monotonicMs()
+      this.#onStarted()
       return consumerTag
     } catch (error) {
-      return fail(error)
+      return this.#fail(error)
     }
   }
 
-  function deliver(message: AmqpMessage | null): void {
+  #deliver(message: AmqpMessage | null): void {
     if (message === null) {
       const why = 'the queue was deleted or has moved, or its consumer timeout passed'
-      void fail(new Error(`the server cancelled the consumer: ${why}`))
+      void this.#fail(new Error(`the server cancelled the consumer: ${why}`))
       return
     }
-    unacked += 1
-    activeMs = clock.monotonicMs()
-    onMessage(self, message)
+    this.#unacked += 1
+    this.#activeMs = this.#runtime.clock.monotonicMs()
+    this.#onMessage(this, message)
   }
 
   /**
    * Messages in transit from a quorum queue to a cancelled consumer never arrive, but count against the delivery limit. This
    * therefore withholds acknowledgements until the prefetch is used up or deliveries stop.
    */
-  function cancelWhenIdle(
+  #cancelWhenIdle(
     all: readonly Promise<string | undefined>[],
     totalPrefetch: number,
   ): Promise<void> {
-    const pending: Promise<void> = Promise.resolve(cancelling).then(async () => {
+    const { clock, timers } = this.#runtime
+    const pending: Promise<void> = Promise.resolve(this.#cancelling).then(async () => {
       await Promise.all(all)
       const endMs = clock.monotonicMs() + idle.waitMsMax
-      const isBusy = (): boolean => clock.monotonicMs() < Math.min(endMs, activeMs + idle.quietMs)
-      while (!isClosed && unacked < totalPrefetch && isBusy()) await sleep(timers, idle.pollMs)
-      await Promise.all(all.map(cancel))
-      if (cancelling === pending) cancelling = undefined
+      const isBusy = (): boolean =>
+        clock.monotonicMs() < Math.min(endMs, this.#activeMs + idle.quietMs)
+      while (!this.#isClosed && this.#unacked < totalPrefetch && isBusy())
+        await sleep(timers, idle.pollMs)
+      await Promise.all(all.map((consumer) => this.#cancelConsumer(consumer)))
+      if (this.#cancelling === pending) this.#cancelling = undefined
     })
-    cancelling = pending
+    this.#cancelling = pending
     return pending
   }
 
-  async function cancel(consumer: Promise<string | undefined>): Promise<void> {
+  async #cancelConsumer(consumer: Promise<string | undefined>): Promise<void> {
     const tag = await consumer
-    if (tag !== undefined && !isClosed) await withTimeout(timers, channel.cancel(tag)).catch(fail)
+    if (tag !== undefined && !this.#isClosed)
+      await withTimeout(this.#runtime.timers, this.#channel.cancel(tag)).catch((error) =>
+        this.#fail(error),
+      )
   }
-
-  const confirmAcks = createBatcher<undefined, boolean>({
-    defer: timers.defer,
-    sizeMax: 1_000,
-    inFlightMax: 4,
-    async send(acks) {
-      const isConfirmed = await withTimeout(timers, channel.prefetch(1)).then(() => true, fail)
-      return acks.map(() => isConfirmed === true)
-    },
-  })
-
-  const self: Subscription = {
-    ended,
-    isClosed: () => isClosed,
-    hasBegun: () => hasBegun,
-    failure: () => failure ?? new Error('the channel was closed'),
-    raisePrefetch(wanted) {
-      const more = wanted - prefetch
-      if (more <= 0 || isClosed) return
-      prefetch = wanted
-      consumers.push(consume(more))
-    },
-    setExtraPrefetch(extra) {
-      if (extra === 0 && extraPrefetch > 0) {
-        void cancelWhenIdle(extras.splice(0), prefetch + extraPrefetch)
-        extraPrefetch = 0
-      } else if (extra > extraPrefetch && !isClosed) {
-        extras.push(consume(extra - extraPrefetch))
-        extraPrefetch = extra
-      }
-    },
-    async settle(message, kind) {
-      if (cancelling !== undefined) await cancelling
-      if (isClosed) return false
-      ackCount += 1
-      unacked -= 1
-      activeMs = clock.monotonicMs()
-      try {
-        if (kind === 'ack') channel.ack(message)
-        else channel.nack(message, false, kind === 'requeue')
-        return await confirmAcks(undefined)
-      } catch {
-        return false // it is closing
-      }
-    },
-    async cancel() {
-      ackCount = 0
-      await cancelWhenIdle([...consumers, ...extras.splice(0)], prefetch + extraPrefetch)
-    },
-    async close() {
-      if (ackCount >= burst.count) await settledWithin(timers, burst.drainMs, ended)
-      await close()
-    },
-  }
-  return self
 }
