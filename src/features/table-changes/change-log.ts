@@ -22,17 +22,6 @@ export interface Batch {
   readonly changes: readonly StoredChange[]
 }
 
-export interface ChangeLog {
-  /** Appends the oldest committed rows after `head`, the last batch. @returns `undefined` if there were none, or another process was first. */
-  append(head: number): Promise<Batch | undefined>
-  /** Whether the last `append` left committed rows behind. */
-  hasBacklog(): boolean
-  /** @returns `undefined` if it has been trimmed. */
-  read(number: number): Promise<Batch | undefined>
-  /** Deletes some old batches, but never the last. */
-  trim(): Promise<void>
-}
-
 export const rowsMax = 1_000
 /** A follower that is further behind gets a reset. */
 const retainMs = 86_400_000
@@ -65,89 +54,109 @@ function changesOf({ old, fresh }: Readonly<Record<string, unknown>>): StoredCha
     const key = JSON.parse(textOf(stored)) as string[] | null
     return key?.every((part) => part !== null) ? [{ kind, key }] : []
   }
-  return [
-    ...(textOf(old) === textOf(fresh) ? [] : change('deleted', old)),
-    ...change('changed', fresh),
-  ]
+  if (textOf(old) === textOf(fresh)) return change('changed', fresh)
+  return [...change('deleted', old), ...change('changed', fresh)]
 }
 
-export function createChangeLog(queries: Queries, feed: string, newId: () => string): ChangeLog {
-  const { dialect, read, write, time, ago } = queries
+export class ChangeLog {
+  readonly #queries: Queries
+  readonly #feed: string
+  readonly #newId: () => string
   /**
    * The rest of a backlog, so that each batch need not scan the deleted rows before it. This keeps the order of a key: a row up to
    * `last` was written before the backlog was first read, so earlier transactions on its key had committed by then.
    */
-  let backlog: { readonly head: number; readonly after: number; readonly last: number } | undefined
+  #backlog: { readonly head: number; readonly after: number; readonly last: number } | undefined
 
-  async function deleteRowsOf(batch: number): Promise<void> {
+  constructor(queries: Queries, feed: string, newId: () => string) {
+    this.#queries = queries
+    this.#feed = feed
+    this.#newId = newId
+  }
+
+  /** Whether the last `append` left committed rows behind. */
+  hasBacklog(): boolean {
+    return this.#backlog !== undefined
+  }
+
+  /** Appends the oldest committed rows after `head`, the last batch. @returns `undefined` if there were none, or another process was first. */
+  async append(head: number): Promise<Batch | undefined> {
+    const { dialect, read, time, ago } = this.#queries
+    const range = this.#backlog?.head === head ? this.#backlog : undefined
+    this.#backlog = undefined
+    await this.#deleteRowsOf(head)
+    const limit = dialect === 'postgres' ? `(SELECT ${rowsMax})` : rowsMax
+    const found = await read(
+      `SELECT seq, old_key AS old, new_key AS fresh, ${lastSeqSql} AS newest
+        FROM holdfast_change WHERE feed = ? AND seq > ? ORDER BY seq LIMIT ${limit}`,
+      this.#feed,
+      this.#feed,
+      range?.after ?? 0,
+    )
+    const last = range?.last ?? Number(found[0]?.newest)
+    const rows = found.filter(({ seq }) => Number(seq) <= last)
+    if (rows.length === 0) return undefined
+    const content = { id: this.#newId(), changes: rows.flatMap(changesOf) }
+    const number = head + 1
+    const isAppended = await this.#queries.insertMissing(
+      `holdfast_change_log (feed, batch, at, seqs, changes) VALUES (?, ?, ${time}, ?, ?)`,
+      this.#feed,
+      number,
+      ago(0),
+      rows.map(({ seq }) => seq).join(),
+      JSON.stringify(content),
+    )
+    if (!isAppended) return undefined
+    const after = Number(rows.at(-1)?.seq)
+    if (after < last) this.#backlog = { head: number, after, last }
+    return { number, ...content }
+  }
+
+  /** @returns `undefined` if it has been trimmed. */
+  async read(number: number): Promise<Batch | undefined> {
+    const [row] = await this.#queries.read(
+      'SELECT changes FROM holdfast_change_log WHERE feed = ? AND batch = ?',
+      this.#feed,
+      number,
+    )
+    return row && { number, ...(JSON.parse(textOf(row.changes)) as Omit<Batch, 'number'>) }
+  }
+
+  /** Deletes some old batches, but never the last. */
+  async trim(): Promise<void> {
+    const { read, time, ago, write } = this.#queries
+    const [row] = await read(
+      `SELECT max(batch) AS batch FROM (SELECT batch, at FROM holdfast_change_log WHERE feed = ? ORDER BY batch LIMIT ${trimMax}) AS oldest
+        WHERE batch < ${lastBatchSql}
+          AND (at < ${time} OR at < ${time} AND batch <= (SELECT min(batch) FROM holdfast_change_follower WHERE feed = ?))`,
+      this.#feed,
+      this.#feed,
+      ago(retainMs),
+      ago(appliedRetainMs),
+      this.#feed,
+    )
+    if (row?.batch)
+      await write(
+        'DELETE FROM holdfast_change_log WHERE feed = ? AND batch <= ?',
+        this.#feed,
+        Number(row.batch),
+      )
+  }
+
+  async #deleteRowsOf(batch: number): Promise<void> {
+    const { read, dialect, write } = this.#queries
     const [row] = await read(
       'SELECT seqs FROM holdfast_change_log WHERE feed = ? AND batch = ?',
-      feed,
+      this.#feed,
       batch,
     )
     if (row === undefined) return
     const list = textOf(row.seqs)
     const seqs = list.split(',')
-    const range = dialect === 'postgres' ? [Number(seqs[0]), Number(seqs.at(-1))] : []
-    await write(deleteListed[dialect], dialect === 'postgres' ? list : `[${list}]`, feed, ...range)
-  }
-
-  return {
-    hasBacklog: () => backlog !== undefined,
-    async append(head) {
-      const range = backlog?.head === head ? backlog : undefined
-      backlog = undefined
-      await deleteRowsOf(head)
-      const found = await read(
-        `SELECT seq, old_key AS old, new_key AS fresh, ${lastSeqSql} AS newest
-        FROM holdfast_change WHERE feed = ? AND seq > ? ORDER BY seq LIMIT ${dialect === 'postgres' ? `(SELECT ${rowsMax})` : rowsMax}`,
-        feed,
-        feed,
-        range?.after ?? 0,
-      )
-      const last = range?.last ?? Number(found[0]?.newest)
-      const rows = found.filter(({ seq }) => Number(seq) <= last)
-      if (rows.length === 0) return undefined
-      const content = { id: newId(), changes: rows.flatMap(changesOf) }
-      const number = head + 1
-      const isAppended = await queries.insertMissing(
-        `holdfast_change_log (feed, batch, at, seqs, changes) VALUES (?, ?, ${time}, ?, ?)`,
-        feed,
-        number,
-        ago(0),
-        rows.map(({ seq }) => seq).join(),
-        JSON.stringify(content),
-      )
-      if (!isAppended) return undefined
-      const after = Number(rows.at(-1)?.seq)
-      if (after < last) backlog = { head: number, after, last }
-      return { number, ...content }
-    },
-    async read(number) {
-      const [row] = await read(
-        'SELECT changes FROM holdfast_change_log WHERE feed = ? AND batch = ?',
-        feed,
-        number,
-      )
-      return row && { number, ...(JSON.parse(textOf(row.changes)) as Omit<Batch, 'number'>) }
-    },
-    async trim() {
-      const [row] = await read(
-        `SELECT max(batch) AS batch FROM (SELECT batch, at FROM holdfast_change_log WHERE feed = ? ORDER BY batch LIMIT ${trimMax}) AS oldest
-        WHERE batch < ${lastBatchSql}
-          AND (at < ${time} OR at < ${time} AND batch <= (SELECT min(batch) FROM holdfast_change_follower WHERE feed = ?))`,
-        feed,
-        feed,
-        ago(retainMs),
-        ago(appliedRetainMs),
-        feed,
-      )
-      if (row?.batch)
-        await write(
-          'DELETE FROM holdfast_change_log WHERE feed = ? AND batch <= ?',
-          feed,
-          Number(row.batch),
-        )
-    },
+    const values =
+      dialect === 'postgres'
+        ? [list, this.#feed, Number(seqs[0]), Number(seqs.at(-1))]
+        : [`[${list}]`, this.#feed]
+    await write(deleteListed[dialect], ...values)
   }
 }

@@ -36,8 +36,8 @@ export async function recordFingerprint(
     return false
   }
   const hasNewId = storageId !== undefined && storageId !== knownId
-  const hasChanged =
-    textOf(row.fingerprint) !== fingerprint || hadOldNumbers || (hasNewId && knownId !== undefined)
+  const wasTruncated = hasNewId && knownId !== undefined
+  const hasChanged = textOf(row.fingerprint) !== fingerprint || hadOldNumbers || wasTruncated
   if (!hasChanged && !hasNewId) return false
   const isReset = hasChanged && fingerprint !== ''
   // In this order, a crash can only repeat the reset.

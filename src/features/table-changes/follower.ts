@@ -4,13 +4,16 @@
  * One process polls, and the others stand by. Its claim only saves work, because batches may be applied twice. The claim is in the
  * follower's row and not a lease of the node, so that invalidation does not depend on a further engine.
  */
+
+import type { HoldfastNode } from '../../core/ports/node.ts'
 import type { Timer } from '../../core/runtime/clock.ts'
-import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../core/runtime/lifecycle/outage.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
-import { type Batch, createChangeLog } from './change-log.ts'
-import { followerRows } from './follower-rows.ts'
-import { isLagging, queueBatches } from './lag.ts'
+import { type Batch, ChangeLog, rowsMax } from './change-log.ts'
+import { type FollowerRow, followerRows, type ReadFollowerRow } from './follower-rows.ts'
 import type { TableState } from './monitor.ts'
+import type { Feed } from './options.ts'
+import type { Queries } from './tables.ts'
 import type { FollowedTable } from './triggers/install.ts'
 
 export interface Follower {
@@ -48,6 +51,8 @@ const trimEveryMs = 4_000
 const lateMs = 1_000
 /** How long a follower with `onLag` works through a backlog before it skips the rest. */
 const catchUpMs = 2_000
+/** The rows of this many batches are no queue, because those of the last batch may still be there. */
+const queueBatches = 2
 /** No batch follows it, so the follower gets a reset. */
 const beforeLog = -1
 
@@ -57,173 +62,272 @@ function nextPollMs(nowMs: number, everyMs: number): number {
   return Math.floor((nowMs + everyMs) / alignmentMs) * alignmentMs
 }
 
-export async function startFollower(
-  table: FollowedTable & { readonly state: TableState },
-  { name, start, stopping, hasTimeLimit, apply, onLag }: Follower,
-): Promise<Following> {
-  const { node, queries, feed, options, state } = table
-  const { clock, timers, random } = node.runtime
-  const { read, write, time, ago } = queries
-  const { everyMs = queries.dialect === 'postgres' ? 40 : 200 } = options
-  const newId = (): string => random.id('table-changes')
-  const log = createChangeLog(queries, feed.id, newId)
-  const readRow = followerRows(table)
-  const holder = newId()
-  const outage = trackOutage(node, {
-    task: `table changes "${feed.name}" for ${name}`,
-    signal: stopping,
-  })
-  const due = { renewal: 0, poll: 0, trim: 0 }
-  let isHolder = false
-  /** The cursor at which this process failed. Standing by is no recovery until another has moved it. */
-  let stuckAt: number | undefined
-  let laggingSinceMs: number | undefined
-  /** The follower is behind until it has applied this batch. */
-  let caughtUpAt = 0
+type MonitoredTable = FollowedTable & { readonly state: TableState }
 
-  const update = (assignments: string, condition: string, ...values: (string | number)[]) =>
-    write(
+export async function startFollower(table: MonitoredTable, follower: Follower): Promise<Following> {
+  return new Poller(table, follower).start()
+}
+
+class Poller {
+  readonly #table: MonitoredTable
+  readonly #follower: Follower
+  readonly #node: HoldfastNode
+  readonly #queries: Queries
+  readonly #feed: Feed
+  readonly #everyMs: number
+  readonly #log: ChangeLog
+  readonly #readRow: ReadFollowerRow
+  /** The name of this process in the claim. */
+  readonly #holder: string
+  readonly #outage: Outage
+  /** Monotonic times. */
+  readonly #due = { renewal: 0, poll: 0, trim: 0 }
+  #isHolder = false
+  /** The cursor at which this process failed. Standing by is no recovery until another has moved it. */
+  #stuckAt: number | undefined
+  #laggingSinceMs: number | undefined
+  /** The follower is behind until it has applied this batch. */
+  #caughtUpAt = 0
+
+  constructor(table: MonitoredTable, follower: Follower) {
+    this.#table = table
+    this.#follower = follower
+    const { name, stopping } = follower
+    const { node, queries, feed, options } = table
+    this.#node = node
+    this.#queries = queries
+    this.#feed = feed
+    const { everyMs = queries.dialect === 'postgres' ? 40 : 200 } = options
+    this.#everyMs = everyMs
+    this.#log = new ChangeLog(queries, feed.id, () => this.#newId())
+    this.#readRow = followerRows(table)
+    this.#holder = this.#newId()
+    this.#outage = trackOutage(node, {
+      task: `table changes "${feed.name}" for ${name}`,
+      signal: stopping,
+    })
+  }
+
+  async start(): Promise<Following> {
+    const [oldest] = await this.#queries.read(
+      'SELECT min(batch) AS batch FROM holdfast_change_log WHERE feed = ?',
+      this.#feed.id,
+    )
+    await this.#register(
+      this.#follower.start === 'reset' ? beforeLog : Number(oldest?.batch ?? 1) - 1,
+    )
+    const firstPoll = this.#tryStep()
+    return {
+      firstPoll,
+      ended: firstPoll.then((firstPauseMs) => this.#run(firstPauseMs)),
+      isHolder: () => this.#isHolder,
+    }
+  }
+
+  #newId(): string {
+    const { random } = this.#node.runtime
+    return random.id('table-changes')
+  }
+
+  #update(
+    assignments: string,
+    condition: string,
+    ...values: (string | number)[]
+  ): Promise<boolean> {
+    return this.#queries.write(
       `UPDATE holdfast_change_follower SET ${assignments} WHERE (${condition}) AND feed = ? AND name = ?`,
       ...values,
-      feed.id,
-      name,
+      this.#feed.id,
+      this.#follower.name,
     )
-  const register = (batch: number) =>
-    queries.insertMissing(
+  }
+
+  #register(batch: number): Promise<boolean> {
+    const { time, ago } = this.#queries
+    return this.#queries.insertMissing(
       `holdfast_change_follower (feed, name, batch, holder, at) VALUES (?, ?, ?, '', ${time})`,
-      feed.id,
-      name,
+      this.#feed.id,
+      this.#follower.name,
       batch,
       ago(0),
     )
+  }
 
   /** Tells the follower whether it is behind. @returns whether changes are queueing. */
-  async function checkLag(applied: number, head: number, hasRows: boolean): Promise<boolean> {
+  async #checkLag(applied: number, head: number, hasRows: boolean): Promise<boolean> {
+    const { onLag } = this.#follower
     if (onLag === undefined) return false
     const hasWork = applied !== head || hasRows
-    const hasQueue = hasWork && (await isLagging(queries, feed.id, applied, everyMs + lateMs))
+    const hasQueue =
+      hasWork && (await isLagging(this.#queries, this.#feed.id, applied, this.#everyMs + lateMs))
     // The end of a queue is too short to count as one, but has changes that readers have already seen in the source.
-    if (hasQueue) caughtUpAt = Number.POSITIVE_INFINITY
-    else caughtUpAt = hasWork ? Math.min(caughtUpAt, head + queueBatches) : 0
-    onLag(applied < caughtUpAt || !state.hasTriggers)
+    if (hasQueue) this.#caughtUpAt = Number.POSITIVE_INFINITY
+    else this.#caughtUpAt = hasWork ? Math.min(this.#caughtUpAt, head + queueBatches) : 0
+    onLag(applied < this.#caughtUpAt || !this.#table.state.hasTriggers)
     return hasQueue
   }
+
   /** Whether the follower should apply nothing for now, and get a reset later. */
-  function shouldSkip(applied: number, hasQueue: boolean): boolean {
+  #shouldSkip(applied: number, hasQueue: boolean): boolean {
+    const { clock } = this.#node.runtime
     const nowMs = clock.monotonicMs()
-    laggingSinceMs = hasQueue ? (laggingSinceMs ?? nowMs) : undefined
-    if (onLag !== undefined && !state.hasTriggers) return true
-    return hasQueue && (applied === beforeLog || nowMs - (laggingSinceMs ?? nowMs) > catchUpMs)
+    this.#laggingSinceMs = hasQueue ? (this.#laggingSinceMs ?? nowMs) : undefined
+    if (this.#follower.onLag !== undefined && !this.#table.state.hasTriggers) return true
+    if (this.#laggingSinceMs === undefined) return false
+    return applied === beforeLog || nowMs - this.#laggingSinceMs > catchUpMs
   }
 
-  async function claim(): Promise<boolean> {
-    if (!isHolder) {
-      const row = await readRow({ feed: feed.id, name })
-      if (row?.applied !== stuckAt) stuckAt = undefined
-      if (row === undefined) await register(beforeLog)
-      else if (!['', holder].includes(row.holder) && Math.abs(row.ageMs) <= claimMs) {
-        await checkLag(row.applied, row.head, row.hasRows)
+  /** Takes or renews the claim. @returns whether this process has it. */
+  async #claim(): Promise<boolean> {
+    const { time, ago } = this.#queries
+    // A process that stands by only reads.
+    if (!this.#isHolder) {
+      const row = await this.#readRow({ feed: this.#feed.id, name: this.#follower.name })
+      if (row?.applied !== this.#stuckAt) this.#stuckAt = undefined
+      if (row === undefined) await this.#register(beforeLog)
+      else if (isClaimedByOther(row, this.#holder)) {
+        await this.#checkLag(row.applied, row.head, row.hasRows)
         return false
       }
     }
     const isFree = `holder IN ('', ?) OR at NOT BETWEEN ${time} AND ${time}`
-    const values = [holder, ago(claimMs), ago(-claimMs)]
-    return update(`holder = ?, at = ${time}`, isFree, holder, ago(0), ...values)
-  }
-  async function release(): Promise<void> {
-    if (!isHolder) return
-    isHolder = false
-    laggingSinceMs = undefined
-    await update("holder = ''", 'holder = ?', holder).catch(() => {}) // the claim expires
+    const values = [this.#holder, ago(claimMs), ago(-claimMs)]
+    return this.#update(`holder = ?, at = ${time}`, isFree, this.#holder, ago(0), ...values)
   }
 
-  async function keepClaimDuring(work: Promise<void>): Promise<void> {
+  async #release(): Promise<void> {
+    if (!this.#isHolder) return
+    this.#isHolder = false
+    this.#laggingSinceMs = undefined
+    await this.#update("holder = ''", 'holder = ?', this.#holder).catch(() => {}) // the claim expires
+  }
+
+  async #keepClaimDuring(work: Promise<void>): Promise<void> {
+    const { timers } = this.#node.runtime
+    const { time, ago } = this.#queries
     const schedule = (): Timer => timers.schedule(renewMs, renew, { background: true })
-    function renew(): void {
+    const renew = (): void => {
       timer = schedule()
-      update(`at = ${time}`, 'holder = ?', ago(0), holder).catch(outage.failed)
+      this.#update(`at = ${time}`, 'holder = ?', ago(0), this.#holder).catch(this.#outage.failed)
     }
     let timer = schedule()
     await work.finally(() => timer.cancel())
   }
 
   /** Applies at most one batch. @returns whether more are waiting. */
-  async function poll(): Promise<boolean> {
-    const row = await readRow({ feed: feed.id, name })
+  async #poll(): Promise<boolean> {
+    const { name, hasTimeLimit, apply, onLag } = this.#follower
+    const row = await this.#readRow({ feed: this.#feed.id, name })
     if (row === undefined) return false
     const { applied, head, hasRows } = row
-    stuckAt = undefined
-    const hasQueue = await checkLag(applied, head, hasRows)
-    if (shouldSkip(applied, hasQueue)) {
-      // The stored cursor makes every process read the source, and whichever holds the claim later applies the reset.
-      if (applied !== beforeLog && (await update('batch = ?', 'batch = ?', beforeLog, applied)))
-        node.observer.event('tableChangesSkipped', { name: feed.name, follower: name })
-      if (hasRows) await log.append(head)
+    this.#stuckAt = undefined
+    const hasQueue = await this.#checkLag(applied, head, hasRows)
+    if (this.#shouldSkip(applied, hasQueue)) {
+      if (applied !== beforeLog) await this.#skipBacklog(applied)
+      if (hasRows) await this.#log.append(head)
       return hasQueue
     }
     if (applied === head && !hasRows) return false
-    const batch: Batch | undefined =
-      applied === head
-        ? await log.append(head)
-        : ((await log.read(applied + 1)) ?? {
-            number: head,
-            id: newId(),
-            changes: [{ kind: 'reset' }],
-          })
+    const batch = await this.#nextBatch(applied, head)
     // Another follower may just have appended those rows.
     if (batch === undefined) return hasRows
-    stuckAt = applied
-    await (hasTimeLimit ? keepClaimDuring(apply(batch)) : apply(batch))
-    stuckAt = undefined
-    await update('batch = ?', 'batch = ?', batch.number, applied)
-    if (applied === head) caughtUpAt = log.hasBacklog() ? Math.max(caughtUpAt, head + 2) : 0
-    onLag?.(batch.number < caughtUpAt || !state.hasTriggers)
-    return applied !== head || log.hasBacklog()
+    this.#stuckAt = applied
+    await (hasTimeLimit ? this.#keepClaimDuring(apply(batch)) : apply(batch))
+    this.#stuckAt = undefined
+    await this.#moveCursor(applied, batch.number)
+    if (applied === head)
+      this.#caughtUpAt = this.#log.hasBacklog() ? Math.max(this.#caughtUpAt, head + 2) : 0
+    onLag?.(batch.number < this.#caughtUpAt || !this.#table.state.hasTriggers)
+    return applied !== head || this.#log.hasBacklog()
+  }
+
+  /** The stored cursor makes every process read the source, and whichever holds the claim later applies the reset. */
+  async #skipBacklog(applied: number): Promise<void> {
+    const isMoved = await this.#moveCursor(applied, beforeLog)
+    if (isMoved)
+      this.#node.observer.event('tableChangesSkipped', {
+        name: this.#feed.name,
+        follower: this.#follower.name,
+      })
+  }
+
+  async #nextBatch(applied: number, head: number): Promise<Batch | undefined> {
+    if (applied === head) return this.#log.append(head)
+    const stored = await this.#log.read(applied + 1)
+    // A reset stands for the batches that have been trimmed.
+    return stored ?? { number: head, id: this.#newId(), changes: [{ kind: 'reset' }] }
+  }
+
+  #moveCursor(from: number, to: number): Promise<boolean> {
+    return this.#update('batch = ?', 'batch = ?', to, from)
   }
 
   /** @returns the pause before the next step. */
-  async function step(): Promise<number> {
+  async #step(): Promise<number> {
+    const { clock } = this.#node.runtime
     const nowMs = clock.monotonicMs()
-    if (!isHolder || nowMs >= due.renewal) {
-      isHolder = await claim()
-      due.renewal = nowMs + renewMs
+    if (!this.#isHolder || nowMs >= this.#due.renewal) {
+      this.#isHolder = await this.#claim()
+      this.#due.renewal = nowMs + renewMs
     }
-    if (!isHolder) return Math.ceil(nextPollMs(nowMs, standbyMs) - clock.monotonicMs())
-    if (nowMs >= due.poll && !(await poll())) due.poll = nextPollMs(nowMs, everyMs)
-    if (nowMs >= due.trim) {
-      due.trim = nowMs + trimEveryMs
-      await log.trim()
+    if (!this.#isHolder) return Math.ceil(nextPollMs(nowMs, standbyMs) - clock.monotonicMs())
+    if (nowMs >= this.#due.poll) {
+      const hasMore = await this.#poll()
+      if (!hasMore) this.#due.poll = nextPollMs(nowMs, this.#everyMs)
     }
-    return Math.ceil(Math.min(due.poll, due.renewal) - clock.monotonicMs())
+    if (nowMs >= this.#due.trim) {
+      this.#due.trim = nowMs + trimEveryMs
+      await this.#log.trim()
+    }
+    return Math.ceil(Math.min(this.#due.poll, this.#due.renewal) - clock.monotonicMs())
   }
-  async function tryStep(): Promise<number> {
+
+  async #tryStep(): Promise<number> {
     try {
-      const pauseMs = await outage.watch(step())
-      if (stuckAt === undefined) outage.recovered()
+      const pauseMs = await this.#outage.watch(this.#step())
+      if (this.#stuckAt === undefined) this.#outage.recovered()
       return pauseMs
     } catch (error) {
-      outage.failed(error)
+      this.#outage.failed(error)
       // A process that can reach the follower's engine gets its turn.
-      await release()
+      await this.#release()
       return renewMs
     }
   }
 
-  async function run(firstPauseMs: number): Promise<void> {
-    for (let pauseMs = firstPauseMs; ; pauseMs = await tryStep()) {
+  async #run(firstPauseMs: number): Promise<void> {
+    const { timers } = this.#node.runtime
+    const { stopping } = this.#follower
+    for (let pauseMs = firstPauseMs; ; pauseMs = await this.#tryStep()) {
       // Also in a backlog, because a synchronous SQLite would otherwise block the event loop.
-      await sleep(timers, Math.max(1, pauseMs), { signal: stopping, background: true }).catch(
-        () => {},
-      )
-      if (stopping.aborted) return release()
+      const paused = sleep(timers, Math.max(1, pauseMs), { signal: stopping, background: true })
+      await paused.catch(() => {}) // it is stopping
+      if (stopping.aborted) return this.#release()
     }
   }
+}
 
-  const [oldest] = await read(
-    'SELECT min(batch) AS batch FROM holdfast_change_log WHERE feed = ?',
-    feed.id,
+/** A claim from the future counts only briefly, because the clock may have been set back. */
+const isClaimedByOther = ({ holder, ageMs }: FollowerRow, self: string): boolean =>
+  holder !== '' && holder !== self && Math.abs(ageMs) <= claimMs
+
+/** Whether rows are queueing, or the batch after `applied` is older than `lateMs`. */
+async function isLagging(
+  { dialect, read, time, ago }: Queries,
+  feed: string,
+  applied: number,
+  lateMs: number,
+): Promise<boolean> {
+  const rows = queueBatches * rowsMax
+  // See `lastSeqSql` for the subquery.
+  const offset = dialect === 'postgres' ? `(SELECT ${rows})` : rows
+  const [row] = await read(
+    `SELECT (SELECT seq FROM holdfast_change WHERE feed = ? ORDER BY seq DESC LIMIT 1 OFFSET ${offset}) AS waiting,
+      (SELECT batch FROM holdfast_change_log WHERE feed = ? AND batch = ? AND at < ${time}) AS late`,
+    feed,
+    feed,
+    applied + 1,
+    ago(lateMs),
   )
-  await register(start === 'reset' ? beforeLog : Number(oldest?.batch ?? 1) - 1)
-  const firstPoll = tryStep()
-  return { firstPoll, ended: firstPoll.then(run), isHolder: () => isHolder }
+  return row?.waiting !== null || row.late !== null
 }

@@ -72,8 +72,13 @@ export async function startMonitor(table: FollowedTable, signal: AbortSignal): P
   async function check(): Promise<void> {
     const found = await inspectTriggers()
     state.hasTriggers = found !== undefined
-    if (await recordFingerprint(queries, feed, found?.fingerprint ?? '', found?.storageId))
-      observer.event('tableChangesReset', fields)
+    const isReset = await recordFingerprint(
+      queries,
+      feed,
+      found?.fingerprint ?? '',
+      found?.storageId,
+    )
+    if (isReset) observer.event('tableChangesReset', fields)
   }
   async function reportUnfollowed(): Promise<void> {
     if (runtime.clock.monotonicMs() < unfollowedDueMs) return

@@ -24,7 +24,7 @@ import { startMonitor, type TableState } from './monitor.ts'
 import { defineFeed, type Feed, type TableChangesOptions } from './options.ts'
 import { createPublisher } from './publisher.ts'
 import { type ChangeSource, changeSource } from './source.ts'
-import { createTableReader } from './table-reader.ts'
+import { TableReader } from './table-reader.ts'
 import { changeSchema, createQueries } from './tables.ts'
 import { type FollowedTable, installTriggers, triggerEngines } from './triggers/install.ts'
 
@@ -88,7 +88,7 @@ function createTableChanges<Key>(
     hasListKey: typeof options.key !== 'string',
     comparison: () => state?.comparison,
     follow: async (follower) => startFollower(await open(), follower),
-    reader: async () => createTableReader(await open()),
+    reader: async () => new TableReader(await open()),
   }
 
   return {

@@ -31,7 +31,9 @@ export function createIdTimes(windowMs: number): IdTimes {
   let rebuiltMs = Number.NEGATIVE_INFINITY
   // The hash of the last id: `set` follows `get`.
   let hashed: string | undefined
-  let [a, b, c] = [0, 0, 0]
+  let a = 0
+  let b = 0
+  let c = 0
 
   function slotOf(id: string): number {
     if (id === hashed) return find(a, b, c)
@@ -93,7 +95,8 @@ export function createIdTimes(windowMs: number): IdTimes {
 
   /** Drops what has left the window, and makes room for as many again. */
   function rebuild(nowMs: number, added = 0): void {
-    const [oldHashes, oldTimes] = [hashes, times]
+    const oldHashes = hashes
+    const oldTimes = times
     const isKept = (slot: number): boolean =>
       oldHashes[3 * slot] !== 0 && nowMs - (oldTimes[slot] ?? 0) <= windowMs
     const slots = Math.max(slotsMin, 2 ** Math.ceil(Math.log2(2 * (count(nowMs) + added))))

@@ -203,14 +203,12 @@ export function checkBackKind(
       evidence?.covers(state) === true ||
       isUnclaimed(state, epoch),
     async work(ownership) {
-      const { reason, checks, ...rest } = ownership.state
-      let state: HalfState = reason === undefined ? ownership.state : rest
-      if (
-        isParked(ownership.state, ownership.outcome) &&
-        !requestIds(ownership).includes(redriveRequest)
-      ) {
-        return ownership.giveUp({ state: ownership.state, answered: requestIds(ownership) })
-      }
+      const answered = requestIds(ownership)
+      if (isParked(ownership.state, ownership.outcome) && !answered.includes(redriveRequest))
+        return ownership.giveUp({ state: ownership.state, answered })
+      // A message that was parked counts its checks anew.
+      const { reason, checks: _, ...unparked } = ownership.state
+      let state: HalfState = reason === undefined ? ownership.state : unparked
       let outcome = state.isCommitted ? 'committed' : ownership.outcome
       try {
         outcome ??= evidence?.covers(state)
@@ -250,6 +248,7 @@ async function retryOrPark(
     node.emit('transactionParked', { name, id, step: 'send' })
     return
   }
+  // A delay that the service has asked for counts as no failure.
   const ongoingMs = isRemote ? retryAfterMsOf(error) : 0
   const failures = before.failures + (ongoingMs > 0 ? 0 : 1)
   const pauseMs =

@@ -131,7 +131,8 @@ async function send(
   })
   if (context.isRemote) {
     await awaitBriefly(context, committing)
-    if (isPending && (await markCommitted(context, key, state))) return
+    const isMarked = isPending && (await markCommitted(context, key, state))
+    if (isMarked) return
   }
   await committing
 }
@@ -168,6 +169,7 @@ async function postponeChecks(
   id: string,
   finished: AbortSignal,
 ): Promise<void> {
+  // Three heartbeats in each `timeoutMs`.
   for (let beat = 0; beat < 3 * (timeoutsMax - 1) && !finished.aborted; beat += 1) {
     try {
       await sleep(node.runtime.timers, Math.floor(timeoutMs / 3), { signal: finished })
@@ -215,8 +217,9 @@ async function commit(
     if (!isSent) await storeHalfMessage(context, { ...state, isCommitted: true }, 0)
   } catch (cause) {
     report(cause)
-    // Otherwise every check comes after the work, and finds its effect.
-    if (isSent || !(mayBeChecked || isDropped)) return
+    // Without an early check, every check comes after the work, and finds its effect.
+    const mayBeLost = !isSent && (mayBeChecked || isDropped)
+    if (!mayBeLost) return
     throw new OutcomeUnknownError(
       `the work of "${name}" succeeded, but message "${id}" could not be sent, and a check-back may have dropped it; send it again with the same id`,
       { cause },

@@ -109,18 +109,21 @@ export async function createMarkerSender(
     })
     const concluding = conclude(half, state, pendingOutcome)
     await settledWithin(runtime.timers, outcomeWithinMs, pendingOutcome)
-    if (isResolved && context.isRemote && (await pendingOutcome.catch(() => {})) === 'committed') {
-      await awaitBriefly(context, concluding)
-      return 'committed'
+    if (!isResolved) {
+      leaveRunning(context, concluding)
+      return 'open'
     }
-    if (isResolved) return concluding
-    leaveRunning(context, concluding)
-    return 'open'
+    if (!context.isRemote) return concluding
+    const resolved = await pendingOutcome.catch(() => {}) // `conclude` reports it
+    if (resolved !== 'committed') return concluding
+    await awaitBriefly(context, concluding)
+    return resolved
   }
 
   async function send(unstored: HalfState, work: (message: HalfMessage) => unknown): Promise<void> {
     const state = { ...unstored, database: identity.id }
     const half = await storeHalfMessage(context, state, timeoutMs)
+    /** The marker is in the user's transaction. */
     let mayCommit = false
     let hasEnded = false
     const message: HalfMessage = {

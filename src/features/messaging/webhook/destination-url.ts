@@ -26,7 +26,9 @@ export function requireUrl(to: string, allow: readonly string[]): void {
   const address = literalAddress(url)
   const isPlain = url.protocol === 'http:' && allow.length === 0
   const isLocal = /(^|\.)localhost\.?$/.test(url.hostname)
-  if (!isPlain && !isLocal && (address === undefined || mayReach(url, address, allow))) return
+  // The addresses of a host name are checked at each attempt.
+  const isReachable = address === undefined || mayReach(url, address, allow)
+  if (!isPlain && !isLocal && isReachable) return
   throw new InvalidArgumentError(
     `to points to ${url.host}, which is a private address or does not use https:; expected a public https: URL, or its address and port in \`allow\``,
   )

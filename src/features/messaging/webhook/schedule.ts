@@ -49,7 +49,9 @@ export type NextStep =
     }
   | { readonly kind: 'given-up'; readonly state: WebhookState; readonly reason: string }
 
-const [secondMs, minuteMs, hourMs] = [1_000, 60_000, 3_600_000]
+const secondMs = 1_000
+const minuteMs = 60_000
+const hourMs = 3_600_000
 /** The schedule that Standard Webhooks recommends; from then on daily. */
 const pausesMs = [
   5 * secondMs,

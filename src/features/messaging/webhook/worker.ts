@@ -64,6 +64,11 @@ export interface WebhookConfig extends DeliveryOptions {
   readonly retainMs: number | undefined
 }
 
+/** Makes the webhook due again later. Its requests count as handled. */
+function release(ownership: WebhookOwnership, state: WebhookState, dueInMs: number): Promise<void> {
+  return ownership.giveUp({ state, answered: ownership.requests.map(({ id }) => id), dueInMs })
+}
+
 export function webhookKind(
   node: HoldfastNode,
   config: WebhookConfig,
@@ -73,6 +78,7 @@ export function webhookKind(
   const { clock, random } = runtime
   const { name, prefix, timeoutMs, delaysMs } = config
   const postponed = new WeakSet<WebhookOwnership>()
+  const idOf = ({ key }: WebhookOwnership): string => key.slice(prefix.length)
 
   async function attempt(ownership: WebhookOwnership, state: WebhookState): Promise<AttemptResult> {
     const { to, body } = state
@@ -80,7 +86,7 @@ export function webhookKind(
     ownership.heed(() => {
       if (ownership.stopped !== undefined) stopping.abort(ownership.stopped)
     })
-    const id = ownership.key.slice(prefix.length)
+    const id = idOf(ownership)
     // Not the whole URL: its path is often the receiver's secret.
     const options = childSpanOptions(state, 'client', {
       'http.request.method': 'POST',
@@ -113,11 +119,11 @@ export function webhookKind(
     const reason = 'the receiver has not answered for too long'
     const ageMs = clock.wallMs() - state.sinceMs
     if (ageMs > timeoutMs) return abandon(ownership, { ...state, reason }, reason)
-    await ownership.giveUp({
+    await release(
+      ownership,
       state,
-      answered: ownership.requests.map(({ id }) => id),
-      dueInMs: postponementMs(backlog, ageMs, random.fraction('webhook-spread')),
-    })
+      postponementMs(backlog, ageMs, random.fraction('webhook-spread')),
+    )
     postponed.add(ownership)
   }
 
@@ -126,9 +132,8 @@ export function webhookKind(
     state: WebhookState,
     reason: string,
   ): Promise<void> {
-    const id = ownership.key.slice(prefix.length)
-    const handledRequestIds = ownership.requests.map((request) => request.id)
-    await ownership.giveUp({ state, answered: handledRequestIds, dueInMs: abandonedRetainMs })
+    const id = idOf(ownership)
+    await release(ownership, state, abandonedRetainMs)
     const fields = { webhook: name, id, to: new URL(state.to).host, attempt: state.attempts }
     observer.event('webhookGivenUp', { ...fields, error: reason })
     node.emit('webhookGivenUp', { name, id, reason })
@@ -153,7 +158,7 @@ export function webhookKind(
       ...next.state,
       history: [...(before.history ?? []), last].slice(-historyMax),
     }
-    const id = ownership.key.slice(prefix.length)
+    const id = idOf(ownership)
     const fields = { webhook: name, id, to: new URL(state.to).host, attempt: state.attempts }
     observer.count('webhookAttempts', { webhook: name, end: kind })
     if (next.kind === 'delivered') {
@@ -163,8 +168,7 @@ export function webhookKind(
     }
     const { reason } = next
     if (next.kind === 'given-up') return abandon(ownership, state, reason)
-    const handledRequestIds = ownership.requests.map((request) => request.id)
-    await ownership.giveUp({ state, answered: handledRequestIds, dueInMs: next.pauseMs })
+    await release(ownership, state, next.pauseMs)
     observer.event('webhookFailed', { ...fields, error: reason, retryMs: next.pauseMs })
   }
 
@@ -179,16 +183,16 @@ export function webhookKind(
     async work(ownership) {
       const isRedriven = ownership.requests.some(({ id }) => id === redriveRequest)
       const state = isRedriven ? resetForRedrive(ownership.state, clock.wallMs()) : ownership.state
-      // A `run-now` that raced with the last attempt must not end the retention.
-      if (state.reason !== undefined && ownership.requests.length > 0) {
-        const answered = ownership.requests.map(({ id }) => id)
-        return ownership.giveUp({ state, answered, dueInMs: abandonedRetainMs })
+      const isGivenUp = state.reason !== undefined
+      if (isGivenUp) {
+        // A `run-now` that raced with the last attempt must not end the retention.
+        if (ownership.requests.length > 0) await release(ownership, state, abandonedRetainMs)
+        else await ownership.settle('given-up', state)
+        return
       }
-      // It was given up, and its retention has ended without a redrive.
-      if (state.reason !== undefined) return void (await ownership.settle('given-up', state))
       const { host } = new URL(state.to)
-      if (!slots.tryAcquire(ownership.key, host, state.body.length))
-        return postpone(ownership, state, slots.backlog(host))
+      const hasSlot = slots.tryAcquire(ownership.key, host, state.body.length)
+      if (!hasSlot) return postpone(ownership, state, slots.backlog(host))
       const result = await attempt(ownership, state)
       if ('status' in result) slots.leave(ownership.key, 'answered')
       else slots.leave(ownership.key, result.isUnsent ? 'unsent' : 'unanswered')

@@ -199,7 +199,8 @@ export function* writeCrashMark(
   model: ModelDefinition,
   mark: CrashMark | undefined,
 ): TransactionPart<void> {
-  const [name, role] = [crashMarkName(model), 'crashes']
+  const name = crashMarkName(model)
+  const role = 'crashes'
   yield deleteRow(name, role)
   if (mark === undefined) return
   yield insertNote(model.dialect, { name, role, generation: mark.crashes, id: mark.suspect })

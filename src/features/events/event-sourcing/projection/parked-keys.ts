@@ -94,7 +94,8 @@ export function* writeParked(
   before: readonly ParkedRow[],
   after: readonly ParkedRow[],
 ): TransactionPart<boolean> {
-  const [old, kept] = [new Set(before), new Set(after)]
+  const old = new Set(before)
+  const kept = new Set(after)
   for (const { generation, aggregate, key } of before.filter((row) => !kept.has(row))) {
     const text = `DELETE FROM holdfast_projection_parked
       WHERE projection = ? AND generation = ? AND aggregate = ? AND stream = ?`

@@ -16,71 +16,42 @@ import {
   UnavailableError,
 } from '../../../../core/errors/errors.ts'
 import { checkResponse } from '../../../../core/errors/http-response.ts'
-import { traceHeaders } from '../../../../core/observability/tracing/propagation.ts'
-import { encryptedBodyBytesMax } from '../../../../core/ports/data/encryption.ts'
-import type { LogEntry, StoredEntry } from '../../../../core/ports/log-store.ts'
 import type { Page } from '../../../../core/ports/node.ts'
-import { parseValue, stringifyValue } from '../../../../core/values/json/text.ts'
-import { idHeader } from '../../dispatch/consumed-queues.ts'
 import { checkDiscard } from '../../dispatch/dead-letter-page.ts'
 import { checkRedrive, type DeadLetter } from '../../queue/dead-letters.ts'
 import { asReported } from '../../queue/failure.ts'
 import type { Delivery, Handler } from '../../queue/handler.ts'
 import { createPayloads, versionHeader } from '../../queue/payloads.ts'
 import { type GroupQueue, queue } from '../../queue/queue.ts'
-import type { DeadQueue, EntryFailure, GroupDefinition } from '../types.ts'
+import type { DeadQueue, GroupDefinition } from '../types.ts'
 import { FreedIds } from './freed-ids.ts'
 import { HeldKeys } from './held-keys.ts'
+import {
+  attemptsHeader,
+  type Letter,
+  messageIdOf,
+  originalHeader,
+  reasonHeader,
+  restore,
+  retryHeader,
+  toOutgoing,
+} from './letter-format.ts'
 import {
   chainedVersion,
   LetterSender,
   mark,
-  type OutgoingLetter,
   parseTurn,
   readMarker,
   turnHeader,
 } from './letter-sender.ts'
-import { createOriginalStore, type Original } from './originals.ts'
+import { createOriginalStore } from './originals.ts'
 
-/** Only the messages of a group's queue have it. */
-export const reasonHeader = 'group-reason'
-/** The attempts in the partition: 0 for a message that only follows another of its key. */
-const attemptsHeader = 'group-attempts'
-/** Only if the message is to be retried: the delay that its error has asked for. */
-const retryHeader = 'group-retry'
-/** The key of the message, which the letter may lack. */
-const keyHeader = 'group-key'
-const originalVersionHeader = 'group-version'
-/** Holds the rest of the original message. See `originals.ts`. */
-const originalHeader = 'group-original'
-/** The version of a dead letter whose body is truncated. */
-const shortened = 'shortened'
-const letterHeaders = new Set([
-  reasonHeader,
-  attemptsHeader,
-  retryHeader,
-  idHeader,
-  turnHeader,
-  versionHeader,
-  keyHeader,
-  originalVersionHeader,
-  originalHeader,
-])
-const bodyLengthMax = 262_144
-const traceLengthMax = 600
 /** Beyond the visibility timeout. Short, because a new owner of a partition reads these records. */
 const finishedRetainMs = 3_600_000
 /** A consumer must drop the letter, and none may be running. */
 const discardedRetainMs = 30 * 86_400_000
 /** Up to about 10_000 held keys. */
 const statsPagesMax = 11
-const followerReason = 'an earlier message of its key has failed'
-
-type Letter = Pick<DeadLetter, 'id' | 'key' | 'headers' | 'payload'>
-type RestoredMessage = Omit<Letter, 'payload'> & { readonly body: string }
-
-const messageIdOf = ({ id, headers }: Pick<Letter, 'id' | 'headers'>): string =>
-  headers[idHeader] ?? id
 
 export function createDeadQueue<Payload>({
   log: { node },
@@ -98,31 +69,8 @@ export function createDeadQueue<Payload>({
     upgrade: [(payload: unknown) => payload],
   })
 
-  /** The message as it was in the topic. Handlers pass headers on, so those of the letter, with its stack trace, are left out. */
-  async function restore(letter: Letter): Promise<RestoredMessage> {
-    const { key, headers, payload } = letter
-    const id = messageIdOf(letter)
-    const reference = headers[originalHeader]
-    const userHeaders = Object.fromEntries(
-      Object.entries(headers).filter(([header]) => !letterHeaders.has(header)),
-    )
-    const original = reference === undefined ? {} : await originalStore.load(id, reference)
-    const version = headers[originalVersionHeader]
-    const hasVersion = version !== undefined && version !== shortened
-    return {
-      id,
-      key: original.key ?? headers[keyHeader] ?? key,
-      body: original.body ?? (original.isText ? String(payload) : stringifyPayload(payload)),
-      headers: {
-        ...userHeaders,
-        ...(hasVersion && { [versionHeader]: version }),
-        ...original.headers,
-      },
-    }
-  }
-
   async function toDeadLetter(letter: DeadLetter): Promise<DeadLetter> {
-    const { key, ...message } = await restore(letter)
+    const { key, ...message } = await restore(originalStore, letter)
     const { headers } = letter
     const before = Number(headers[attemptsHeader] ?? 1)
     // The queue has repeated the attempts before a retry, and has used one delivery to repeat a dead letter.
@@ -132,31 +80,16 @@ export function createDeadQueue<Payload>({
     return { ...letter, id: message.id, key, headers: message.headers, payload, attempts }
   }
 
-  async function toOutgoing(entry: StoredEntry, failure?: EntryFailure): Promise<OutgoingLetter> {
-    const { id, position } = entry
-    const { reason = followerReason, attempts = 0, retryAfterMs } = failure ?? {}
-    const { body, key, headers, original } = splitForQueue(entry, node.encryption.isOn)
-    const isWhole = Object.keys(original).length === 0
-    const allHeaders = {
-      ...(key !== undefined && { [keyHeader]: key }),
-      ...headers,
-      [reasonHeader]: reason,
-      [attemptsHeader]: String(attempts),
-      ...(retryAfterMs !== undefined && { [retryHeader]: String(retryAfterMs) }),
-      ...(isWhole ? {} : { [originalHeader]: await originalStore.store(id, position, original) }),
-    }
-    const isPending = failure === undefined || retryAfterMs !== undefined
-    return { id, key, body, headers: allHeaders, isPending }
-  }
-
   /** @throws what has happened to the message in its partition, if this delivery stands for that. */
   async function repeatFailure({ id, attempt, headers }: Delivery): Promise<void> {
     const { [reasonHeader]: reason = 'given up', [retryHeader]: retryAfterMs } = headers
     const before = Number(headers[attemptsHeader] ?? 1)
-    if (before === 0 || (retryAfterMs !== undefined && attempt > before)) return
+    const isRetried = retryAfterMs !== undefined
+    const isFollower = before === 0
+    if (isFollower || (isRetried && attempt > before)) return
     const marker = await readMarker(node, label, id)
-    if (retryAfterMs === undefined && marker === undefined) throw asReported(refuse(reason))
-    if (retryAfterMs !== undefined && marker !== 'redriven')
+    if (!isRetried && marker === undefined) throw asReported(refuse(reason))
+    if (isRetried && marker !== 'redriven')
       throw asReported(new UnavailableError(reason, { details: { retryAfterMs } }))
   }
 
@@ -165,7 +98,7 @@ export function createDeadQueue<Payload>({
     payload: unknown,
     delivery: Delivery,
   ): Promise<Refusal | undefined> {
-    const { key, ...message } = await restore({ ...delivery, payload })
+    const { key, ...message } = await restore(originalStore, { ...delivery, payload })
     const { id, headers } = message
     if (!payloads.canDecode(message)) {
       throw new FormatTooNewError(
@@ -188,7 +121,7 @@ export function createDeadQueue<Payload>({
   async function freeIds(letters: readonly DeadLetter[]): Promise<void> {
     for (const letter of letters) {
       try {
-        const { key, ...message } = await restore(letter)
+        const { key, ...message } = await restore(originalStore, letter)
         await freedIds.add({ ...message, ...(key !== undefined && { key }) })
       } catch (error) {
         // A letter that has lost its body must still be discarded.
@@ -215,11 +148,14 @@ export function createDeadQueue<Payload>({
     keys,
     freedIds,
     async add(entry, partition, failure) {
-      await sender.send(await toOutgoing(entry, failure), `${partition}/${entry.position}`)
+      await sender.send(
+        await toOutgoing(originalStore, node.encryption.isOn, entry, failure),
+        `${partition}/${entry.position}`,
+      )
     },
     async hold(entry, partition, failure) {
       const key = keys.nameOf(partition, entry.key as string)
-      const letter = await toOutgoing(entry, failure)
+      const letter = await toOutgoing(originalStore, node.encryption.isOn, entry, failure)
       // Not the message's own key, which dead letters have that hold nothing back.
       await sender.sendInTurn({ ...letter, key }, key, entry)
     },
@@ -227,7 +163,9 @@ export function createDeadQueue<Payload>({
       const retainMs = finishedRetainMs + (options.ttlMs ?? 0)
       const handle: Handler<unknown> = async (payload, delivery) => {
         const turn = parseTurn(delivery.headers)
-        if (turn === undefined || !(await sender.isFinished(turn))) {
+        // A message whose turn is over was discarded, or is redelivered.
+        const isFinished = turn !== undefined && (await sender.isFinished(turn))
+        if (!isFinished) {
           await repeatFailure(delivery)
           const refusal = await callHandler(handler, payload, delivery)
           if (refusal !== undefined) return refusal
@@ -307,47 +245,5 @@ export function createDeadQueue<Payload>({
         dead,
       }
     },
-  }
-}
-
-/** Divides a message into what a queue accepts, with a body of JSON, and the rest. */
-function splitForQueue({ key, headers = {}, body }: LogEntry, isEncrypted: boolean) {
-  const { [versionHeader]: version, traceparent: _, tracestate: __, ...others } = headers
-  const trace = traceHeaders(headers) ?? {}
-  const parsed = reserialize(body)
-  const json = parsed === undefined ? JSON.stringify(body) : body
-  const fits = isEncrypted
-    ? new TextEncoder().encode(json).length <= encryptedBodyBytesMax
-    : json.length <= bodyLengthMax
-  const keyFits = key !== undefined && key.length <= 200 && key.trim() !== ''
-  const traceFits = Object.values(trace).join('').length <= traceLengthMax
-  const hasMore = Object.keys(others).length > 0 || !traceFits || !fits
-  const isExact = fits && (parsed === undefined || parsed === body)
-  const original: Original = {
-    ...(hasMore && { headers }),
-    ...(key !== undefined && !keyFits && { key }),
-    ...(isExact ? parsed === undefined && { isText: true } : { body }),
-  }
-  const form = fits ? version : shortened
-  return {
-    body: fits ? json : JSON.stringify(`${body.slice(0, 1_000)}…`),
-    key: keyFits ? key : undefined,
-    headers: {
-      ...(traceFits && trace),
-      ...(form !== undefined && { [originalVersionHeader]: form }),
-    },
-    original,
-  }
-}
-
-const stringifyPayload = (payload: unknown): string =>
-  stringifyValue('the payload', payload) as string
-
-/** The body as it will be after a queue has parsed it. `undefined`: it is not JSON. */
-function reserialize(body: string): string | undefined {
-  try {
-    return stringifyPayload(parseValue(body))
-  } catch {
-    return undefined
   }
 }

@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { QueueInspection } from '../../../../core/ports/queue-store.ts'
-import { reasonHeader } from '../../../../features/messaging/topic/dead-letters/dead-queue.ts'
+import { reasonHeader } from '../../../../features/messaging/topic/dead-letters/letter-format.ts'
 import { mark } from '../../../../features/messaging/topic/dead-letters/letter-sender.ts'
 import type { WorkQuery } from '../types.ts'
 import { fromDeadLetter, type MessageView } from './views.ts'

@@ -72,7 +72,8 @@ export function* planMysqlInheritance(
   const dropped: string[] = []
   for (const [table, built] of Object.entries(tableNames(model, { role: 'next', generation }))) {
     if (!(yield* tableExists('mysql', table)) || !(yield* tableExists('mysql', built))) continue
-    const [old, next] = [yield* readShape(table), yield* readShape(built)]
+    const old = yield* readShape(table)
+    const next = yield* readShape(built)
     const removed = old.columns.filter((name) => !next.columns.includes(name))
     for (const { line, kind, name, definition } of old.indexes) {
       const isPresent = next.indexes.some(

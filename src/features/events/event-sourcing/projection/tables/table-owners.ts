@@ -82,7 +82,8 @@ export function* recordFormerTables(
 ): TransactionPart<void> {
   if (names.length === 0) return
   const tables = [...new Set([...(yield* readFormerTables(model)), ...names])]
-  const [name, role] = [formerTablesOf(model.path), 'tables']
+  const name = formerTablesOf(model.path)
+  const role = 'tables'
   yield deleteRow(name, role)
   yield insertNote(model.dialect, { name, role, tables })
 }
@@ -156,7 +157,8 @@ export function* requireOwnTables(model: ModelDefinition, live: Checkpoint): Tra
   if (dialect === 'postgres') return
   const ownTables = [...(dialect === 'mysql' ? [] : owned), ...Object.keys(model.tables)]
   for (const row of (yield sql(foreignKeyQueries[dialect])).rows) {
-    const [child, parent] = [textOf(row.child), textOf(row.parent)]
+    const child = textOf(row.child)
+    const parent = textOf(row.parent)
     const isOutside = !ownTables.includes(child.replace(/_rebuild\d+(_old)?$/, ''))
     if (!isOutside || !Object.hasOwn(model.tables, parent)) continue
     throw refuse(`dropping ${parent} would change rows of ${child} through its foreign key`)
