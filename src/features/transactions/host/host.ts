@@ -95,7 +95,7 @@ export abstract class TransactionHost<
     this.#family = family
     this.#endWaiters = completionWaiters({
       runtime,
-      onPolling: runner.seekAwaited,
+      onPolling: () => runner.seekAwaited(),
       isLocal: (key) => this.#owned(key) !== undefined,
       read: async (key) => {
         const record = await this.log.find<State | null, Outcome>(key)
@@ -104,7 +104,7 @@ export abstract class TransactionHost<
     })
     this.#decisionWaiters = completionWaiters({
       runtime,
-      onPolling: runner.seekAwaited,
+      onPolling: () => runner.seekAwaited(),
       // Its owner has announced an earlier decision already, so a late waiter must read it.
       isLocal: (key) => {
         const ownership = this.#owned(key)
