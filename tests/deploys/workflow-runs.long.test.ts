@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { nodeOf } from '../golden/runs/builds.mjs'
-import { builtRelease, newStore, previousRelease, project } from '../golden/stores.mjs'
+import { builtRelease, newStore, previousRelease, project, releases } from '../golden/stores.mjs'
 
 const builds = { present: project, previous: '' }
 beforeAll(() => {
@@ -97,7 +97,7 @@ for (const order of [
 }
 
 it('lets release 0.6 leave the runs alone that hold or await a key', async (context) => {
-  if (previousRelease !== '0.6') context.skip()
+  if (previousRelease !== releases['0.6']) context.skip()
   const store = await newStore('sqlite')
   onTestFinished(store.stop)
   const entered: string[] = []

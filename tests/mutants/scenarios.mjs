@@ -70,6 +70,7 @@ export const scenarios = {
   clusterState: test('tests/drivers/cluster/state-machine/state-machine.test.ts', ''),
   cluster: scenario('tests/drivers/cluster/cluster.sim.test.ts', 'all checkers are content'),
   workflow: scenario('tests/features/jobs/workflow/workflow.sim.test.ts', 'end correctly'),
+  exclusive: scenario('tests/features/jobs/workflow/workflow.sim.test.ts', 'take turns with a key'),
   jobGuarantees: test('tests/features/jobs/guarantees', ''),
   saga: scenario('tests/features/transactions/saga/saga.sim.test.ts', 'money is conserved'),
   idempotency: scenario(

@@ -1,7 +1,7 @@
 /** Bugs in workflows: work that is repeated, effects that are not undone, replays that differ, and lost signals. */
 const mutant = (id, file, from, to, breaks) => ({
   id,
-  scenario: 'workflow',
+  scenario: file.startsWith('exclusive/') ? 'exclusive' : 'workflow',
   file: `src/features/jobs/workflow/${file}.ts`,
   from,
   to,
@@ -85,5 +85,26 @@ export const workflows = [
     'if (dueAtMs !== undefined) this.setTimer(call, dueAtMs)',
     'if (dueAtMs !== undefined) this.setTimer(call, record === undefined ? dueAtMs : nowMs)',
     'a run that is woken ends its sleep early',
+  ),
+  mutant(
+    'key-is-released-before-compensation',
+    'exclusive/run-keys',
+    "if (section.state === 'threw' && isFailing) return true",
+    '',
+    'the next run enters while a failed one compensates',
+  ),
+  mutant(
+    'last-waiter-gets-the-key',
+    'exclusive/key-queue',
+    'for (const waiter of this.waiters.values()) {',
+    'for (const waiter of [...this.waiters.values()].reverse()) {',
+    'runs enter out of order',
+  ),
+  mutant(
+    'answer-is-not-repeated',
+    'exclusive/arbiter',
+    'const queue = await this.#load(claim.job.id)',
+    'const queue = await this.#load(claim.job.id)\n    queue.unanswered.clear()',
+    'after a crash a run never learns that it has the key',
   ),
 ]

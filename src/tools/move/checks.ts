@@ -2,6 +2,7 @@
  * The read-only checks that can reject a move, and that find what it skips.
  */
 import { ConfigurationError, LimitExceededError, StoreBusyError } from '../../core/errors/errors.ts'
+import { exclusiveKeysName } from '../../core/ports/jobs/job-store.ts'
 import type { TransferItem } from '../../core/ports/transfer/collection.ts'
 import type { StoredJobItem } from '../../core/ports/transfer/job-items.ts'
 import type { MoveMark } from '../../core/ports/transfer/move-mark.ts'
@@ -70,6 +71,7 @@ async function countUnfinished(store: Store, kinds: readonly CollectionKind[]): 
   let count = 0
   for (const kind of kinds.filter((candidate) => candidate === 'jobs' || candidate === 'queues')) {
     for (const name of await listNames(store, kind)) {
+      if (name === exclusiveKeysName) continue
       let pages = 0
       for await (const page of readPages((after) => getCollection(store, kind).read(name, after))) {
         count += page.items.filter(isUnfinished).length

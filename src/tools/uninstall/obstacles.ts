@@ -3,6 +3,7 @@
  */
 import { isEncrypted } from '../../core/ports/data/encryption.ts'
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
+import { exclusiveKeysName } from '../../core/ports/jobs/job-store.ts'
 import type { JobItem } from '../../core/ports/transfer/job-items.ts'
 import type { LogItem } from '../../core/ports/transfer/log-items.ts'
 import { parseMark } from '../../core/ports/transfer/move-mark.ts'
@@ -18,6 +19,8 @@ type Check = (store: Store, name: string) => Promise<readonly string[]>
 
 const checks: Readonly<Record<CollectionKind, Check>> = {
   async jobs(store, name) {
+    // A key is no work without its runs, and remains if the last process stops right after the release.
+    if (name === exclusiveKeysName) return []
     let count = 0
     for await (const item of readItems<JobItem>(store, 'jobs', name))
       if (item.type === 'job' && item.state !== 'ended') count += 1

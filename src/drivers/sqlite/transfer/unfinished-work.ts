@@ -3,6 +3,7 @@
  */
 import { errorText } from '../../../core/errors/describe-error.ts'
 import type { DriverContext } from '../../../core/ports/driver.ts'
+import { exclusiveKeysName } from '../../../core/ports/jobs/job-store.ts'
 import { type MovablePort, parseMark } from '../../../core/ports/transfer/move-mark.ts'
 import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 import { scopeOf } from '../../shared/names.ts'
@@ -16,7 +17,7 @@ const searches = [
     port: 'jobs',
     table: 'holdfast_job',
     what: 'jobs or workflow runs',
-    from: `holdfast_job_name n WHERE namespace = ?1 AND ?2 <> '' AND (
+    from: `holdfast_job_name n WHERE namespace = ?1 AND ?2 <> '' AND name <> '${exclusiveKeysName}' AND (
       EXISTS (SELECT 1 FROM holdfast_job j WHERE j.scope = n.scope AND j.state < 'ended') OR
       EXISTS (SELECT 1 FROM holdfast_job j WHERE j.scope = n.scope AND j.state > 'ended'))`,
   },

@@ -208,7 +208,8 @@ export async function forceRun(client: JobClient, id: string, reason: string): P
     await readKnownEntries(client, id, history)
     await cancelAttachedChildren(client, history)
     // Tickets that were requested after a `resume` are still in use.
-    const tickets = history.revision === revision ? [...history.tickets.open.values()] : []
+    const { open, lastReleased } = history.tickets
+    const tickets = history.revision === revision ? [...open.values(), ...lastReleased] : []
     await inBatches(tickets, (ticket) => keys.release({ workflow, id }, ticket))
     await releaseEndedRuns(client, { job, history })
   } catch (cause) {

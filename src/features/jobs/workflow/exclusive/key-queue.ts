@@ -10,7 +10,6 @@ export interface RunAddress {
 export interface KeyRequest extends RunAddress {
   readonly ticket: string
   readonly permits: number
-  readonly atMs: number
   readonly dueAtMs?: number | undefined
 }
 

@@ -10,10 +10,11 @@ import { inBatches } from '../children/child-client.ts'
 import type { Call } from '../replay/call.ts'
 import { cleanupPrefix } from '../replay/entries.ts'
 import type { Replay } from '../replay/replay.ts'
+import type { Activities } from '../worker/activities.ts'
 import type { Journal } from '../worker/journal.ts'
 import { type RunContext, retryWhileLeased } from '../worker/run-context.ts'
 import { startArbiter } from './arbiter.ts'
-import { getKeyStore, keyOf } from './key-store.ts'
+import { getKeyStore, type KeyStore, keyOf } from './key-store.ts'
 import { type Section, withOuter } from './sections.ts'
 import type { Ticket, Tickets } from './tickets.ts'
 
@@ -23,12 +24,12 @@ import type { Ticket, Tickets } from './tickets.ts'
  */
 const repeatMs = { from: 60_000, until: 86_400_000 } as const
 
+type Busy = Activities['busy']
+
 export class RunKeys {
   readonly #replay: Replay
   readonly #tickets: Tickets
   readonly #heldBack = new Set<Call>()
-  /** The latest lease under which lost messages were repeated. */
-  #recoveredLease: string | undefined
 
   constructor(replay: Replay) {
     this.#replay = replay
@@ -36,8 +37,11 @@ export class RunKeys {
   }
 
   get isInUse(): boolean {
-    const { open, lastReleased } = this.#tickets
-    return this.#replay.sections.byCall.size + open.size + lastReleased.length > 0
+    return (
+      this.#replay.sections.byCall.size > 0 ||
+      this.hasTickets ||
+      this.#tickets.lastReleased.length > 0
+    )
   }
 
   get hasTickets(): boolean {
@@ -70,9 +74,23 @@ export class RunKeys {
     return admitted
   }
 
-  /** Call it when the function has caught up and matches its history. @returns whether it has written to the journal. */
-  async reconcile(context: RunContext, journal: Journal, nowMs: number): Promise<boolean> {
-    if (this.#recoveredLease !== context.claim.job.lease) await this.#recover(context, nowMs)
+  /** Call it first under each lease. The last worker may have been lost between an entry of the journal and its message. */
+  async recover(context: RunContext): Promise<void> {
+    const { open, lastReleased } = this.#tickets
+    const nowMs = context.node.runtime.clock.wallMs()
+    const wasInterrupted = context.claim.job.attempt > 1
+    const isInDoubt = ({ state, atMs }: Ticket): boolean =>
+      state === 'requested' && (wasInterrupted || nowMs - atMs >= repeatMs.from)
+    if (wasInterrupted) await sendReleases(context, lastReleased)
+    await sendRequests(context, [...open.values()].filter(isInDoubt))
+  }
+
+  /**
+   * Call it when the function has caught up and matches its history.
+   * @returns whether it has written to the journal.
+   */
+  async reconcile(context: RunContext, journal: Journal, busy: Busy): Promise<boolean> {
+    const nowMs = Math.floor(context.node.runtime.clock.wallMs())
     const requested: string[] = []
     let hasAnswered = false
     for (const section of this.#isForward ? this.#replay.sections.active : []) {
@@ -81,7 +99,7 @@ export class RunKeys {
       else if (this.#lacksTicket(section))
         requested.push(this.#request(context, section, journal, nowMs))
     }
-    const unneeded = [...this.#tickets.open.values()].filter((ticket) => !this.#isNeeded(ticket))
+    const unneeded = [...this.#tickets.open.values()].filter((one) => !this.#isNeeded(one, busy))
     if (!hasAnswered && requested.length + unneeded.length === 0) return false
     await this.#release(context, journal, unneeded)
     await sendRequests(
@@ -137,7 +155,7 @@ export class RunKeys {
     return (state === 'open' || !isAnswered) && !this.#isWithoutKey(outer)
   }
 
-  #isNeeded(ticket: Ticket): boolean {
+  #isNeeded(ticket: Ticket, busy: Busy): boolean {
     const { sections, stop, end } = this.#replay
     const section = sections.byCall.get(ticket.call)
     if (ticket.state === 'refused' || ticket.state === 'void') return false
@@ -149,21 +167,10 @@ export class RunKeys {
     if (ticket.state === 'requested') return isGoingOn && section.state === 'open'
     if (section.state === 'open') return true
     const isFailing = isAbandoned || stop !== undefined || end?.kind === 'threw'
-    return (section.state === 'threw' && isFailing) || this.#hasStepsLeft(section)
-  }
-
-  /**
-   * A step that the ended function has left running still needs the key. So do its compensations while its error passes through
-   * the steps of a `catch` or `finally`, because only the end of those shows whether the run fails.
-   */
-  #hasStepsLeft(section: Section): boolean {
-    const mayCompensate = section.state === 'threw' && section.hasUndo
-    for (const call of this.#replay.pending) {
-      if (call.kind !== 'step' || this.#heldBack.has(call)) continue
-      if (mayCompensate && call.turn >= section.endTurn) return true
-      if ([...withOuter(call.section)].includes(section)) return true
-    }
-    return false
+    if (section.state === 'threw' && isFailing) return true
+    // An aborted step is no longer pending, but may still be running.
+    const unfinished = [...this.#replay.pending, ...busy.keys()]
+    return unfinished.some((call) => !this.#heldBack.has(call) && keepsKey(call, section))
   }
 
   /** Ends the call of a waiting section as other calls end, so that a replay needs no tickets. */
@@ -215,33 +222,40 @@ export class RunKeys {
     await journal.sync()
     await sendReleases(context, tickets)
   }
-
-  /** The last worker may have been lost between an entry of the journal and its message. */
-  async #recover(context: RunContext, nowMs: number): Promise<void> {
-    const { node, claim, ttlMs } = context
-    const { open, lastReleased } = this.#tickets
-    const wasInterrupted = claim.job.attempt > 1
-    const isInDoubt = ({ state, atMs }: Ticket): boolean =>
-      state === 'requested' && (wasInterrupted || nowMs - atMs >= repeatMs.from)
-    this.#recoveredLease = claim.job.lease
-    await retryWhileLeased(context, () => startArbiter(node, ttlMs))
-    if (wasInterrupted) await sendReleases(context, lastReleased)
-    await sendRequests(context, [...open.values()].filter(isInDoubt))
-  }
 }
 
-async function sendRequests(context: RunContext, tickets: readonly Ticket[]): Promise<void> {
-  const store = getKeyStore(context.node)
-  await inBatches(tickets, (ticket) => {
-    const { id, permits, atMs, dueAtMs } = ticket
-    const request = { ...context.about, ticket: id, permits, atMs, ...(dueAtMs && { dueAtMs }) }
-    return retryWhileLeased(context, () => store.send(keyOf(ticket), { type: 'request', request }))
+/**
+ * A step that the ended function of a section has left unfinished still needs the key. So do its compensations while its error
+ * passes through the steps of a `catch` or `finally`, because only the end of those shows whether the run fails.
+ */
+function keepsKey(call: Call, ended: Section): boolean {
+  if (call.kind !== 'step') return false
+  const mayCompensate = ended.state === 'threw' && ended.hasUndo
+  if (mayCompensate && call.turn >= ended.endTurn) return true
+  return [...withOuter(call.section)].includes(ended)
+}
+
+function sendRequests(context: RunContext, tickets: readonly Ticket[]): Promise<void> {
+  return sendEach(context, tickets, (store, ticket) => {
+    const { id, permits, dueAtMs } = ticket
+    const request = { ...context.about, ticket: id, permits, ...(dueAtMs && { dueAtMs }) }
+    return store.send(keyOf(ticket), { type: 'request', request })
   })
 }
 
-async function sendReleases(context: RunContext, tickets: readonly Ticket[]): Promise<void> {
-  const store = getKeyStore(context.node)
-  await inBatches(tickets, (ticket) =>
-    retryWhileLeased(context, () => store.release(context.about, ticket)),
-  )
+function sendReleases(context: RunContext, tickets: readonly Ticket[]): Promise<void> {
+  return sendEach(context, tickets, (store, ticket) => store.release(context.about, ticket))
+}
+
+/** Also makes sure that an arbiter will read the messages. */
+async function sendEach(
+  context: RunContext,
+  tickets: readonly Ticket[],
+  send: (store: KeyStore, ticket: Ticket) => Promise<void>,
+): Promise<void> {
+  if (tickets.length === 0) return
+  const { node, ttlMs } = context
+  const store = getKeyStore(node)
+  await inBatches(tickets, (ticket) => retryWhileLeased(context, () => send(store, ticket)))
+  await retryWhileLeased(context, () => startArbiter(node, ttlMs))
 }

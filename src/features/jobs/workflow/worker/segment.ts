@@ -90,6 +90,7 @@ export class Segment {
       activities.wake()
     })
     try {
+      if (this.#execution.keys.isInUse) await this.#execution.keys.recover(this.#context)
       for (let conflicts = 0; claim.stopReason === undefined; ) {
         const exit = await this.#advance()
         if (exit === undefined) continue
@@ -185,7 +186,8 @@ export class Segment {
     if (!isParking) {
       if (this.#failIfTimedOut(nowMs)) return undefined
       this.#onEnd()
-      if (keys.isInUse && (await keys.reconcile(context, journal, nowMs))) return undefined
+      if (keys.isInUse && (await keys.reconcile(context, journal, activities.busy)))
+        return undefined
       await planner.plan(nowMs, () => this.#unpark(nowMs))
       this.#failIfFinal(nowMs)
     }

@@ -172,6 +172,20 @@ describe('the next run enters', () => {
       go,
       [],
     ],
+    'after a step that was aborted, but goes on': [
+      (t) =>
+        reserve(t, async (flow) => {
+          const decided = new AbortController()
+          const slow = () => t.pass(1_000).then(() => t.log.push('slow'))
+          await Promise.race([
+            flow.step('slow', slow, { signal: decided.signal }),
+            flow.sleep('limit', 10),
+          ])
+          decided.abort()
+        }),
+      go,
+      ['slow'],
+    ],
     'after a step that the function has left running': [
       (t) =>
         reserve(t, (flow) => {
@@ -332,3 +346,43 @@ it(
     expect((await runs.find('b')).status).toBe('completed')
   }),
 )
+
+it('a crash after any write delays the next run only until its leases expire', async () => {
+  for (let hasCrashed = true, point = 1; hasCrashed; point++) {
+    await withWorkflows(async ({ node, deploy, pass }) => {
+      const log = new Set()
+      const define = (concurrency) => (on) =>
+        workflow(on, 'w', { concurrency, ttlMs: 300 }, (_, flow) =>
+          flow.exclusive('k', async () => {
+            const compensate = () => void log.add(`${flow.id} out`)
+            await flow.step('in', () => void log.add(`${flow.id} in`), { compensate })
+            return refuse('no')
+          }),
+        )
+      const first = await deploy(define(8))
+      const store = await first.node.port('jobs')
+      let writes = 0
+      for (const method of ['add', 'exchange']) {
+        const host = store.batch ?? store
+        const original = host[method]
+        host[method] = async (...parameters) => {
+          const result = await original(...parameters)
+          const isPoll = JSON.stringify(parameters).includes('"writes":[]')
+          if (isPoll || ++writes !== point) return result
+          first.kill()
+          return new Promise(() => {})
+        }
+      }
+      const runs = define(0)(node)
+      await runs.beginAll(['a', 'b'].map((id) => ({ id, input: null })))
+      await pass(600)
+      hasCrashed = writes >= point
+      await deploy(define(8))
+      // This is less than the time to the first check of a holder.
+      await pass(1_200)
+      expect([...log].join(), `after write ${point}`).toMatch(/^(.) in,\1 out,(.) in,\2 out$/)
+      expect((await runs.stats()).failed).toBe(2)
+      if (!hasCrashed) expect(point).toBeGreaterThan(15)
+    })()
+  }
+})
