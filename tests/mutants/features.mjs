@@ -232,8 +232,8 @@ export const features = [
   mutant(
     'renewal-outlives-execution',
     'saga',
-    'src/core/primitives/decision/decision-runner.ts',
-    '    timeouts.remove(ownership)\n',
+    'src/core/primitives/decision/polling-runner.ts',
+    '    this.deadlines.remove(ownership)\n',
     '',
     'an executor that gave up on its store holds the saga for a day, doing nothing',
   ),

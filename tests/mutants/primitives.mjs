@@ -45,7 +45,7 @@ export const kernels = [
   mutant(
     'takeover-keeps-epoch',
     'decision',
-    'src/core/primitives/decision/decision-runner.ts',
+    'src/core/primitives/decision/polling-runner.ts',
     'epoch: document.epoch + 1,',
     'epoch: document.epoch,',
     'who takes over has the epoch of the last owner, and both go on writing',

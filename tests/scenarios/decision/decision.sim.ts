@@ -17,11 +17,11 @@ import { silentObserver } from '../../../src/core/observability/observer.ts'
 import type { RecordStore } from '../../../src/core/ports/record-store.ts'
 import { decisions } from '../../../src/core/primitives/decision/decision.ts'
 import type { ManagedOwnership } from '../../../src/core/primitives/decision/decision-ownership.ts'
-import {
-  type DecisionKind,
-  type DecisionRunner,
-  decisionRunner,
+import type {
+  DecisionKind,
+  DecisionRunner,
 } from '../../../src/core/primitives/decision/decision-runner.ts'
+import { PollingRunner } from '../../../src/core/primitives/decision/polling-runner.ts'
 import type { Decision, Decisions, Ownership } from '../../../src/core/primitives/decision/types.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
@@ -76,7 +76,12 @@ async function siteOf(
   const records = await openUnreliableRecords(runtime, plant)
   const store = plant.store?.(records) ?? records
   const sound = decisions(runtime, store)
-  const runner = decisionRunner({ runtime, records: store, observer: silentObserver, pollMs: 400 })
+  const runner = new PollingRunner({
+    runtime,
+    records: store,
+    observer: silentObserver,
+    pollMs: 400,
+  })
   const accepts = (): boolean => true
   const kind = { prefix, concurrency: 4, ttlMs, accepts, work: handler }
   runner.add(kind)

@@ -10,7 +10,8 @@ import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { type DecisionRunner, decisionRunner } from './decision-runner.ts'
+import type { DecisionRunner } from './decision-runner.ts'
+import { PollingRunner } from './polling-runner.ts'
 
 export interface NodeRunner extends Part {
   /** Opens the runner on first use. The features that use it start it. */
@@ -56,7 +57,7 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
   let current: DecisionRunner | undefined
   let isWindingDown = false
   const runner = openOnce(async () => {
-    current = decisionRunner({ runtime, records: await node.port('records'), observer })
+    current = new PollingRunner({ runtime, records: await node.port('records'), observer })
     if (isWindingDown) current.windDown()
     return current
   })

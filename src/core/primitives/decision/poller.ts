@@ -6,9 +6,12 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors/errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { StoredRecord, Taken } from '../../ports/record-store.ts'
+import type { Clock } from '../../runtime/clock.ts'
 import { createDeadline, type Deadline, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
+import type { RandomSource } from '../../runtime/random.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import type { UnclaimableTracker } from './unclaimable.ts'
 import { trackUnclaimable } from './unclaimable.ts'
 
 /**
@@ -54,23 +57,6 @@ export interface PollerOptions {
   watch(wake: () => void): () => void
 }
 
-export interface Poller {
-  start(): void
-  isStarted(): boolean
-  /** Polls soon, because work may be available. */
-  wake(): void
-  /** Like `wake`, but without its backoff. */
-  pollIn(delayMs: number): void
-  /** Records that a decision was stored without an owner because no slot was free. */
-  markWorkAvailable(): void
-  /** Polls when a released decision becomes due. */
-  wakeIn(delayMs: number, lane: Lane): void
-  onSlotFreed(): void
-  /** Claims one record that is not due yet, and resolves with whether it could. */
-  resume(key: string, epoch: number): Promise<boolean>
-  stop(): void
-}
-
 /** Fetched records that wait for a slot. */
 class WaitingRecords extends Map<string, StoredRecord> {
   /** Whether records were dropped because it was full. */
@@ -110,201 +96,238 @@ async function* sweepDue(options: PollerOptions): AsyncGenerator<readonly Stored
   }
 }
 
-export function createPoller(options: PollerOptions): Poller {
-  const { runtime, observer, timeouts, outage } = options
-  const { clock, random } = runtime
-  const unclaimable = trackUnclaimable(options.onUnclaimable)
-  const dueTimes = new Set<Deadline>()
-  let unwatch: (() => void) | undefined
-  let isStopped = false
-  let isPolling = false
+export class Poller {
+  readonly #options: PollerOptions
+  readonly #timeouts: Deadlines
+  readonly #outage: Outage
+  readonly #clock: Clock
+  readonly #random: RandomSource
+  readonly #unclaimable: UnclaimableTracker
+  readonly #nextPoll: Deadline
+  readonly #dueTimes = new Set<Deadline>()
+  #unwatch: (() => void) | undefined
+  #isStopped = false
+  #isPolling = false
   /** A poll was due while another one ran. */
-  let hasMissedPoll = false
-  let hasClaimFailed = false
+  #hasMissedPoll = false
+  #hasClaimFailed = false
   /** Whether the store may have more due decisions for this process. */
-  let hasMore = false
+  #hasMore = false
   /** Whether `wake` was called since the last poll began. */
-  let isWoken = false
-  const waiting = { ordinary: new WaitingRecords(), recovery: new WaitingRecords() }
-  const sweeps = { isWanted: false, earliestMs: 0, regularMs: 0 }
+  #isWoken = false
+  readonly #waiting = { ordinary: new WaitingRecords(), recovery: new WaitingRecords() }
+  readonly #sweeps = { isWanted: false, earliestMs: 0, regularMs: 0 }
   /** The keys of unreadable records that were already reported. */
-  let unreadable: readonly string[] = []
-  let lastPollMs = Number.NEGATIVE_INFINITY
-  let lastWakeMs = Number.NEGATIVE_INFINITY
-  let gapMs = gapMinMs
-  const nextPoll = createDeadline(Number.POSITIVE_INFINITY, startPoll)
+  #unreadable: readonly string[] = []
+  #lastPollMs = Number.NEGATIVE_INFINITY
+  #lastWakeMs = Number.NEGATIVE_INFINITY
+  /** The shortest time from the last poll to one that a wake-up causes. */
+  #gapMs = gapMinMs
 
-  function startPoll(): void {
-    nextPoll.atMs = Number.POSITIVE_INFINITY
-    hasMissedPoll = isPolling
-    if (!isPolling && !isStopped) runtime.tasks.spawn('decision-look', poll)
+  constructor(options: PollerOptions) {
+    this.#options = options
+    const { runtime } = options
+    this.#timeouts = options.timeouts
+    this.#outage = options.outage
+    this.#clock = runtime.clock
+    this.#random = runtime.random
+    this.#unclaimable = trackUnclaimable(options.onUnclaimable)
+    this.#nextPoll = createDeadline(Number.POSITIVE_INFINITY, () => this.#startPoll())
   }
 
-  function pollAt(atMs: number): void {
-    if (unwatch === undefined || isStopped || atMs >= nextPoll.atMs) return
-    nextPoll.atMs = atMs
-    timeouts.add(nextPoll)
+  start(): void {
+    if (this.#unwatch !== undefined) return
+    this.#unwatch = this.#options.watch(() => this.wake())
+    this.#pollAt(this.#clock.monotonicMs())
   }
 
-  function wake(): void {
-    const nowMs = clock.monotonicMs()
-    if (nowMs - lastWakeMs > gapMaxMs) gapMs = gapMinMs
-    lastWakeMs = nowMs
-    hasMore = true
-    isWoken = true
-    pollAt(Math.max(nowMs, lastPollMs + gapMs))
+  isStarted(): boolean {
+    return this.#unwatch !== undefined
   }
 
-  async function poll(): Promise<void> {
-    isPolling = true
-    const wasWoken = isWoken
-    isWoken = false
+  /** Polls soon, because work may be available. */
+  wake(): void {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - this.#lastWakeMs > gapMaxMs) this.#gapMs = gapMinMs
+    this.#lastWakeMs = nowMs
+    this.#hasMore = true
+    this.#isWoken = true
+    this.#pollAt(Math.max(nowMs, this.#lastPollMs + this.#gapMs))
+  }
+
+  /** Like `wake`, but without its backoff. */
+  pollIn(delayMs: number): void {
+    this.#hasMore = true
+    this.#pollAt(this.#clock.monotonicMs() + delayMs)
+  }
+
+  /** Records that a decision was stored without an owner because no slot was free. */
+  markWorkAvailable(): void {
+    this.#hasMore = true
+  }
+
+  /** Polls when a released decision becomes due. */
+  wakeIn(delayMs: number, lane: Lane): void {
+    if (this.#isStopped || this.#unwatch === undefined || delayMs > dueTimeMaxMs) return
+    if (this.#dueTimes.size >= dueTimesMax) return
+    const due = createDeadline(this.#clock.monotonicMs() + delayMs, () => {
+      this.#timeouts.remove(due)
+      this.#dueTimes.delete(due)
+      this.#sweeps.isWanted ||= lane === 'recovery'
+      this.wake()
+    })
+    this.#dueTimes.add(due)
+    this.#timeouts.add(due)
+  }
+
+  onSlotFreed(): void {
+    if (this.#isBehind()) this.#pollAt(this.#clock.monotonicMs())
+  }
+
+  /** Claims one record that is not due yet, and resolves with whether it could. */
+  async resume(key: string, epoch: number): Promise<boolean> {
+    try {
+      const record = this.#isStopped ? undefined : await this.#options.findReleased(key, epoch)
+      return record !== undefined && (await this.#claimAll([record])) > 0
+    } catch (error) {
+      if (!this.#isStopped) this.#outage.failed(error)
+      return false
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#unwatch?.()
+    this.#timeouts.remove(this.#nextPoll)
+    for (const due of this.#dueTimes) this.#timeouts.remove(due)
+  }
+
+  #startPoll(): void {
+    this.#nextPoll.atMs = Number.POSITIVE_INFINITY
+    this.#hasMissedPoll = this.#isPolling
+    if (!this.#isPolling && !this.#isStopped)
+      this.#options.runtime.tasks.spawn('decision-look', () => this.#poll())
+  }
+
+  #pollAt(atMs: number): void {
+    if (this.#unwatch === undefined || this.#isStopped || atMs >= this.#nextPoll.atMs) return
+    this.#nextPoll.atMs = atMs
+    this.#timeouts.add(this.#nextPoll)
+  }
+
+  async #poll(): Promise<void> {
+    this.#isPolling = true
+    const wasWoken = this.#isWoken
+    this.#isWoken = false
     let claimed = 0
     try {
-      hasClaimFailed = false
-      const hasFreeSlots = options.freeSlots() > 0
-      claimed = await outage.watch(fetchAndClaim())
-      if (isBehind() || options.freeSlots() === 0) claimed += await outage.watch(recover())
-      if (hasFreeSlots && !hasClaimFailed) outage.recovered()
+      this.#hasClaimFailed = false
+      const hasFreeSlots = this.#options.freeSlots() > 0
+      claimed = await this.#outage.watch(this.#fetchAndClaim())
+      if (this.#isBehind() || this.#options.freeSlots() === 0)
+        claimed += await this.#outage.watch(this.#recover())
+      if (hasFreeSlots && !this.#hasClaimFailed) this.#outage.recovered()
     } catch (error) {
-      hasClaimFailed = true
-      if (!isStopped) outage.failed(error)
+      this.#hasClaimFailed = true
+      if (!this.#isStopped) this.#outage.failed(error)
     }
-    isPolling = false
-    if (claimed > 0) gapMs = gapMinMs
-    else if (wasWoken) gapMs = Math.min(gapMaxMs, gapMs * 2)
-    const nowMs = clock.monotonicMs()
+    this.#isPolling = false
+    this.#scheduleNextPoll(claimed, wasWoken)
+  }
+
+  #scheduleNextPoll(claimed: number, wasWoken: boolean): void {
+    if (claimed > 0) this.#gapMs = gapMinMs
+    else if (wasWoken) this.#gapMs = Math.min(gapMaxMs, this.#gapMs * 2)
+    const nowMs = this.#clock.monotonicMs()
     // Jitter only lengthens the interval, and keeps processes from polling together.
-    const jitter = 1 + 0.25 * random.fraction('decision-look')
-    pollAt(nowMs + options.pollMs() * jitter)
+    const jitter = 1 + 0.25 * this.#random.fraction('decision-look')
+    this.#pollAt(nowMs + this.#options.pollMs() * jitter)
     // A process that cannot run the record may have reserved it, so poll again when that reservation ends.
-    const mayBeReserved = wasWoken && claimed === 0 && gapMs < reservationMs
-    if (mayBeReserved) pollAt(nowMs + reservationMs * jitter)
-    const { hasOverflowed, size, reservedUntilMs } = waiting.ordinary
-    if (hasOverflowed && size === 0 && !hasClaimFailed) pollAt(Math.max(nowMs, reservedUntilMs))
-    if (hasMissedPoll && isBehind() && !hasClaimFailed) pollAt(nowMs)
-    if (claimed > 0 && hasMore && options.freeSlots() > 0) pollAt(nowMs)
+    const mayBeReserved = wasWoken && claimed === 0 && this.#gapMs < reservationMs
+    if (mayBeReserved) this.#pollAt(nowMs + reservationMs * jitter)
+    if (claimed > 0 && this.#hasMore && this.#options.freeSlots() > 0) this.#pollAt(nowMs)
+    // A store that fails must not be polled in a tight loop.
+    if (this.#hasClaimFailed) return
+    const { hasOverflowed, size, reservedUntilMs } = this.#waiting.ordinary
+    if (hasOverflowed && size === 0) this.#pollAt(Math.max(nowMs, reservedUntilMs))
+    if (this.#hasMissedPoll && this.#isBehind()) this.#pollAt(nowMs)
   }
 
   /** @returns how many were claimed. */
-  async function fetchAndClaim(): Promise<number> {
-    let claimed = await claimAll(waiting.ordinary.next(2 * options.freeSlots()))
-    if (claimed > 0 && !hasMore) return claimed
-    if (clock.monotonicMs() >= waiting.ordinary.reservedUntilMs)
-      waiting.ordinary.hasOverflowed = false
-    for (let round = 0; round < batchesPerPollMax && !isStopped; round += 1) {
-      const free = options.freeSlots()
+  async #fetchAndClaim(): Promise<number> {
+    let claimed = await this.#claimAll(this.#waiting.ordinary.next(2 * this.#options.freeSlots()))
+    if (claimed > 0 && !this.#hasMore) return claimed
+    if (this.#clock.monotonicMs() >= this.#waiting.ordinary.reservedUntilMs)
+      this.#waiting.ordinary.hasOverflowed = false
+    for (let round = 0; round < batchesPerPollMax && !this.#isStopped; round += 1) {
+      const free = this.#options.freeSlots()
       if (free === 0) break
-      lastPollMs = clock.monotonicMs()
+      this.#lastPollMs = this.#clock.monotonicMs()
       const limit = round === 0 ? Math.min(batchMax, 2 * free) : batchMax
-      hasMore = false
-      const { records } = await options.take(limit, reservationMs)
+      this.#hasMore = false
+      const { records } = await this.#options.take(limit, reservationMs)
       const before = claimed
-      claimed += await claimAll(records)
-      hasMore ||= records.length === limit
-      if (!hasMore || claimed > before) break
+      claimed += await this.#claimAll(records)
+      this.#hasMore ||= records.length === limit
+      if (!this.#hasMore || claimed > before) break
     }
-    unclaimable.report(clock.monotonicMs())
+    this.#unclaimable.report(this.#clock.monotonicMs())
     return claimed
   }
 
-  const isBehind = (): boolean => hasMore || waiting.ordinary.hasAny || waiting.recovery.hasAny
+  #isBehind(): boolean {
+    return this.#hasMore || this.#waiting.ordinary.hasAny || this.#waiting.recovery.hasAny
+  }
 
   /** Claims recovery work, which ordinary polls would reach only after the backlog. @returns how many were claimed. */
-  async function recover(): Promise<number> {
-    const { recovery } = waiting
-    let claimed = await claimAll(recovery.next(2 * options.freeSlots('recovery')))
-    const startMs = clock.monotonicMs()
-    if (options.freeSlots('recovery') === 0) return claimed
-    const isWanted = sweeps.isWanted || (recovery.hasOverflowed && recovery.size === 0)
-    if (!isWanted && startMs < sweeps.regularMs) return claimed
-    if (startMs < sweeps.earliestMs) {
-      pollAt(sweeps.earliestMs)
+  async #recover(): Promise<number> {
+    const { recovery } = this.#waiting
+    let claimed = await this.#claimAll(recovery.next(2 * this.#options.freeSlots('recovery')))
+    const startMs = this.#clock.monotonicMs()
+    if (this.#options.freeSlots('recovery') === 0) return claimed
+    const isWanted = this.#sweeps.isWanted || (recovery.hasOverflowed && recovery.size === 0)
+    if (!isWanted && startMs < this.#sweeps.regularMs) return claimed
+    if (startMs < this.#sweeps.earliestMs) {
+      this.#pollAt(this.#sweeps.earliestMs)
       return claimed
     }
-    sweeps.isWanted = recovery.hasOverflowed = false
-    for await (const batch of sweepDue(options)) claimed += await claimAll(batch)
-    recovery.hasOverflowed ||= options.freeSlots('recovery') === 0
-    const endMs = clock.monotonicMs()
-    sweeps.earliestMs = endMs + sweepPauseFactor * (endMs - startMs)
-    sweeps.regularMs = startMs + options.pollMs()
+    this.#sweeps.isWanted = false
+    recovery.hasOverflowed = false
+    for await (const batch of sweepDue(this.#options)) claimed += await this.#claimAll(batch)
+    recovery.hasOverflowed ||= this.#options.freeSlots('recovery') === 0
+    const endMs = this.#clock.monotonicMs()
+    this.#sweeps.earliestMs = endMs + sweepPauseFactor * (endMs - startMs)
+    this.#sweeps.regularMs = startMs + this.#options.pollMs()
     return claimed
   }
 
-  async function claimAll(records: readonly StoredRecord[]): Promise<number> {
+  async #claimAll(records: readonly StoredRecord[]): Promise<number> {
     if (records.length === 0) return 0
-    const reservedUntilMs = clock.monotonicMs() + reservationMs + options.holdMinMs
+    const reservedUntilMs = this.#clock.monotonicMs() + reservationMs + this.#options.holdMinMs
     const broken = new Map<string, unknown>()
     let claimed = 0
     await Promise.all(
       records.map(async (record) => {
-        const result = await options.claim(record).catch((error: unknown) => {
+        const result = await this.#options.claim(record).catch((error: unknown) => {
           if (outcomeOf(error) === 'invalid') broken.set(record.key, error)
-          else if (!isStopped) {
-            hasClaimFailed = true
-            outage.failed(error)
+          else if (!this.#isStopped) {
+            this.#hasClaimFailed = true
+            this.#outage.failed(error)
           }
           return 'gone' as const
         })
         if (result === 'claimed') claimed += 1
         if (result === 'ordinary' || result === 'recovery')
-          waiting[result].add(record, reservedUntilMs)
-        if (result === 'foreign') unclaimable.add(record, clock.monotonicMs())
-        else unclaimable.remove(record.key)
+          this.#waiting[result].add(record, reservedUntilMs)
+        if (result === 'foreign') this.#unclaimable.add(record, this.#clock.monotonicMs())
+        else this.#unclaimable.remove(record.key)
       }),
     )
     for (const [id, error] of broken) {
-      if (!unreadable.includes(id))
-        observer.event('decisionUnreadable', { id, ...errorFields(error) })
+      if (!this.#unreadable.includes(id))
+        this.#options.observer.event('decisionUnreadable', { id, ...errorFields(error) })
     }
-    if (broken.size > 0) unreadable = [...broken.keys()]
+    if (broken.size > 0) this.#unreadable = [...broken.keys()]
     return claimed
-  }
-
-  return {
-    start() {
-      if (unwatch !== undefined) return
-      unwatch = options.watch(wake)
-      pollAt(clock.monotonicMs())
-    },
-    isStarted: () => unwatch !== undefined,
-    wake,
-    pollIn(delayMs) {
-      hasMore = true
-      pollAt(clock.monotonicMs() + delayMs)
-    },
-    markWorkAvailable() {
-      hasMore = true
-    },
-    wakeIn(delayMs, lane) {
-      if (isStopped || unwatch === undefined || delayMs > dueTimeMaxMs) return
-      if (dueTimes.size >= dueTimesMax) return
-      const due = createDeadline(clock.monotonicMs() + delayMs, () => {
-        timeouts.remove(due)
-        dueTimes.delete(due)
-        sweeps.isWanted ||= lane === 'recovery'
-        wake()
-      })
-      dueTimes.add(due)
-      timeouts.add(due)
-    },
-    onSlotFreed() {
-      if (isBehind()) pollAt(clock.monotonicMs())
-    },
-    async resume(key, epoch) {
-      try {
-        const record = isStopped ? undefined : await options.findReleased(key, epoch)
-        return record !== undefined && (await claimAll([record])) > 0
-      } catch (error) {
-        if (!isStopped) outage.failed(error)
-        return false
-      }
-    },
-    stop() {
-      isStopped = true
-      unwatch?.()
-      timeouts.remove(nextPoll)
-      for (const due of dueTimes) timeouts.remove(due)
-    },
   }
 }

@@ -7,11 +7,11 @@ import { inVirtualTime } from '../../../../src/api/testing.ts'
 import { CapabilityMissingError, LeaseLostError } from '../../../../src/core/errors/errors.ts'
 import { type Observer, silentObserver } from '../../../../src/core/observability/observer.ts'
 import type { RecordStore } from '../../../../src/core/ports/record-store.ts'
-import {
-  type DecisionKind,
-  type DecisionRunner,
-  decisionRunner,
+import type {
+  DecisionKind,
+  DecisionRunner,
 } from '../../../../src/core/primitives/decision/decision-runner.ts'
+import { PollingRunner } from '../../../../src/core/primitives/decision/polling-runner.ts'
 import type { Ownership } from '../../../../src/core/primitives/decision/types.ts'
 import { killableRuntime } from '../../../../src/testing/conformance/killable-runtime.ts'
 import { openUnreliableRecords } from '../../../scenarios/decision/unreliable-store.sim.ts'
@@ -29,7 +29,7 @@ async function runnerOn(
   { records, observer = silentObserver }: { records?: RecordStore; observer?: Observer } = {},
 ): Promise<DecisionRunner> {
   const store = records ?? (await openUnreliableRecords(runtime))
-  const runner = decisionRunner({ runtime, records: store, observer })
+  const runner = new PollingRunner({ runtime, records: store, observer })
   for (const kind of kinds) runner.add(kind)
   runner.start()
   return runner
@@ -164,7 +164,7 @@ describe('work in flight', () => {
         quickMs = runtime.clock.monotonicMs()
         await settle(own, isNew)
       })
-      const opener = decisionRunner({
+      const opener = new PollingRunner({
         runtime,
         records: await openUnreliableRecords(runtime),
         observer: silentObserver,
@@ -187,7 +187,7 @@ describe('work in flight', () => {
       const heard: number[] = []
       const kinds = [kindOf('job/strange/', settle), kindOf('job/mine/', settle)] as const
       const records = await openUnreliableRecords(runtime)
-      const opener = decisionRunner({ runtime, records, observer: silentObserver })
+      const opener = new PollingRunner({ runtime, records, observer: silentObserver })
       for (const kind of kinds) opener.add(kind)
       for (let index = 0; index < 150; index += 1) await opener.open(kinds[0], `${index}`, () => 0)
       await opener.open(kinds[1], '1', () => ({}))
