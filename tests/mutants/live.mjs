@@ -223,8 +223,8 @@ const postgres = [
     'postgres-renewals-wait-in-the-pool',
     'postgresBusyPool',
     'src/drivers/postgres/connection/dispatcher.ts',
-    'lanes: isUrgent ? urgent : normal',
-    'lanes: pool ? [{ ...pool, hasCapacity: () => true }] : urgent',
+    'lanes: isUrgent ? this.#urgentLanes : this.#normalLanes',
+    'lanes: this.#pool ? [{ ...this.#pool, hasCapacity: () => true }] : this.#urgentLanes',
     'a busy pool takes locks away',
   ),
 ]

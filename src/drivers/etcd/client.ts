@@ -15,7 +15,7 @@ import {
   requireServers,
 } from '../shared/credentials.ts'
 import { NoSpaceError } from './protocol/errors.ts'
-import { failover, responseTimeoutMs } from './protocol/failover.ts'
+import { Failover, responseTimeoutMs } from './protocol/failover.ts'
 import { gateway } from './protocol/gateway.ts'
 import { failureAtQuota, isReadOnly } from './protocol/quota.ts'
 import {
@@ -81,11 +81,10 @@ export function createReportingClient(
   const first = Math.floor(random.fraction('etcd-server') * servers.length)
   const http = gateway(timers, credentials)
   const urls = requireUrls(servers, credentials)
-  const cluster = failover(timers, first, http, urls, {
+  const cluster = new Failover(timers, first, http, urls, {
     ...(credentials.user === undefined ? loginFromUrls(urls) : credentials),
     outage: outages('the connection to etcd'),
   })
-  const { request, close } = cluster
   const renewing = outages('the renewal of leases in etcd')
   const watching = outages('a watch in etcd')
   let lastRevision = 0n
@@ -102,7 +101,7 @@ export function createReportingClient(
       const body = transactionJson(transaction)
       const before = lastRevision
       try {
-        return toResult(await request({ method: 'kv/txn', body, repeatable }))
+        return toResult(await cluster.request({ method: 'kv/txn', body, repeatable }))
       } catch (error) {
         if (!(error instanceof NoSpaceError)) throw error
         throw await failureAtQuota(error, transaction, before, client.get)
@@ -111,28 +110,38 @@ export function createReportingClient(
     // Not a transaction: at its quota, etcd 3.4 refuses even those that only read.
     async get(keys, options) {
       const body = getJson({ get: keys, ...options })
-      const json = await request({ method: 'kv/range', body, repeatable: true })
+      const json = await cluster.request({ method: 'kv/range', body, repeatable: true })
       return toResult({ ...json, succeeded: true, responses: [{ response_range: json }] })
     },
     async grant(ttlMs) {
       const body = { TTL: String(Math.ceil(ttlMs / 1_000)) }
       // A duplicate lease is harmless, because it is never renewed.
-      return readReply(parseGrant, await request({ method: 'lease/grant', body, repeatable: true }))
+      return readReply(
+        parseGrant,
+        await cluster.request({ method: 'lease/grant', body, repeatable: true }),
+      )
     },
     async keepAlive(lease, timeoutMs = responseTimeoutMs) {
       const body = { ID: String(lease) }
-      const renewal = request({ method: 'lease/keepalive', body, repeatable: true, timeoutMs })
+      const renewal = cluster.request({
+        method: 'lease/keepalive',
+        body,
+        repeatable: true,
+        timeoutMs,
+      })
       const { TTL = 0 } = (await renewing.track(renewal)) as { TTL?: string }
       return Number(TTL) > 0
     },
     async revoke(lease) {
       const body = { ID: String(lease) }
-      await request({ method: 'lease/revoke', body, repeatable: true }).catch((error: unknown) => {
-        if ((error as HoldfastError).code !== 'lease-lost') throw error
-      })
+      await cluster
+        .request({ method: 'lease/revoke', body, repeatable: true })
+        .catch((error: unknown) => {
+          if ((error as HoldfastError).code !== 'lease-lost') throw error
+        })
     },
     watch: (keys, from, signal) => watchChanges(cluster, { keys, from, signal, outage: watching }),
-    close,
+    close: () => cluster.close(),
   }
   return client
 }

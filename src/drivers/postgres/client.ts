@@ -11,14 +11,14 @@ import type { Timers } from '../../core/runtime/clock.ts'
 import { postgresMigrationLock } from '../../core/runtime/migrations/sql-statements.ts'
 import { inSchema } from '../../core/runtime/text/sql-schema-names.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
-import { type BorrowedConnection, createDispatcher } from './connection/dispatcher.ts'
+import { type BorrowedConnection, Dispatcher } from './connection/dispatcher.ts'
 import { createSessionSource, type SessionSource } from './connection/sessions.ts'
 import {
   createStatementBuilder,
   type PostgresArgument,
   type SessionTraits,
 } from './connection/statements.ts'
-import { createSubscriber } from './connection/subscriber.ts'
+import { Subscriber } from './connection/subscriber.ts'
 import { watchTableGrowth } from './connection/table-growth.ts'
 import type { PostgresClient, PostgresListener } from './server/client-types.ts'
 import { isCancelledRowWait, mapMissingTable, sqlStateOf } from './server/errors.ts'
@@ -128,7 +128,7 @@ export function createPostgresConnection(
   const sessions = createSessionSource(client)
   const directSessions = direct && createSessionSource(direct)
   const outage = outages('a connection to Postgres')
-  const connections = createDispatcher({
+  const connections = new Dispatcher({
     client,
     sessions,
     directSessions,
@@ -186,14 +186,14 @@ export function createPostgresConnection(
     }
   }
 
-  const notifications = createSubscriber({
+  const notifications = new Subscriber({
     timers,
     pollMs,
     sessions: directSessions ?? sessions,
     outage: outages('the LISTEN connection to Postgres'),
     notify: (text) => run(text, undefined),
     query: run,
-    onLost: connections.closeIdle,
+    onLost: () => connections.closeIdle(),
     onTested(isHeard) {
       if (!isHeard) options.onPolling?.()
       // The pooler is in session mode, so prepared statements work.
@@ -218,8 +218,8 @@ export function createPostgresConnection(
       requireOpen()
       return notifications.listen(channel, listener)
     },
-    queueProgress: connections.queueProgress,
-    isListening: notifications.isListening,
+    queueProgress: () => connections.queueProgress(),
+    isListening: () => notifications.isListening(),
     async adapt<Row>(columns: readonly string[] = []) {
       const text = inSchema([defaultsQuery, ...columns].join(', '), schema)
       const defaults = await connections.run(

@@ -22,7 +22,7 @@ import { createCommandSender } from './server/command-sender.ts'
 import { isMissingScript, isOutOfMemory } from './server/errors.ts'
 import type { LinkTarget } from './server/link.ts'
 import { toForcedScript } from './server/out-of-memory.ts'
-import { createSubscriber, type Subscriber } from './server/subscriber.ts'
+import { Subscriber } from './server/subscriber.ts'
 
 export type {
   IoredisClient,
@@ -153,7 +153,7 @@ function connectTo(
     script,
     async subscribe(channel, listener) {
       if (isClosed) throw new ClosedError('the connection to Redis was closed')
-      subscriber ??= createSubscriber(
+      subscriber ??= new Subscriber(
         () => client,
         options,
         outages('the pub/sub connection to Redis'),

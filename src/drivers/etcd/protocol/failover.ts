@@ -22,27 +22,6 @@ export interface Call extends Pick<EtcdRequest, 'method' | 'body'> {
   readonly repeatable?: boolean
 }
 
-export interface Failover {
-  readonly gateway: Gateway
-  readonly serversCount: number
-  isClosed(): boolean
-  /** The server in use. `moves` increases with each failover. */
-  current(): { readonly server: URL; readonly moves: number }
-  /** Switches to the next server, unless another caller has already done so. */
-  moveFrom(moves: number): void
-  /**
-   * Registers a stream.
-   * @returns A function to call when the stream ends.
-   */
-  trackStream(onFailover: () => void): () => void
-  /** The authentication token, if a user is configured. */
-  token(): Promise<string | undefined>
-  /** The next request logs in again, unless that has happened since this token was issued. */
-  forgetToken(token: string | undefined): void
-  request(call: Call): Promise<object>
-  close(): void
-}
-
 /** Longer than a change of leader takes with etcd's own settings. */
 export const responseTimeoutMs = 4_000
 /** While streams are open, the client probes a server that has not replied for this long. */
@@ -50,134 +29,174 @@ const probeAfterMs = 2_500
 const loginsMax = 2
 
 /** @param first The index of the first server to use, which spreads clients over the servers. */
-export function failover(
-  timers: Timers,
-  first: number,
-  gateway: Gateway,
-  servers: readonly URL[],
-  { user, password, outage }: Credentials & { readonly outage: Outage },
-): Failover {
-  let moves = first
-  let isClosed = false
-  let replyCount = 0
-  let login: Promise<string | undefined> | undefined
-  let issued: string | undefined
-  let isLoggedIn = false
+export class Failover {
+  readonly gateway: Gateway
+  readonly serversCount: number
+  readonly #timers: Timers
+  readonly #servers: readonly URL[]
+  readonly #user: string | undefined
+  readonly #password: string | undefined
+  readonly #outage: Outage
+  #moves: number
+  #isClosed = false
+  #replyCount = 0
+  #login: Promise<string | undefined> | undefined
+  #issued: string | undefined
+  #isLoggedIn = false
   /** The method that was last denied. Calls that need no permission still succeed, and must not end the reported outage. */
-  let denied: Call['method'] | undefined
-  let probe: Timer | undefined
-  const streams = new Set<() => void>()
-  const serverAt = (move: number): URL => servers[move % servers.length] as URL
+  #denied: Call['method'] | undefined
+  #probe: Timer | undefined
+  readonly #streams = new Set<() => void>()
 
-  function moveFrom(from: number): void {
-    if (from !== moves) return
-    moves += 1
-    login = undefined
-    for (const onFailover of [...streams]) onFailover()
+  constructor(
+    timers: Timers,
+    first: number,
+    gateway: Gateway,
+    servers: readonly URL[],
+    { user, password, outage }: Credentials & { readonly outage: Outage },
+  ) {
+    this.#timers = timers
+    this.gateway = gateway
+    this.#servers = servers
+    this.#user = user
+    this.#password = password
+    this.#outage = outage
+    this.#moves = first
+    this.serversCount = servers.length
   }
 
-  function token(): Promise<string | undefined> {
-    if (user === undefined) return Promise.resolve(undefined)
+  isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** The server in use. `moves` increases with each failover. */
+  current(): { readonly server: URL; readonly moves: number } {
+    return { server: this.#serverAt(this.#moves), moves: this.#moves }
+  }
+
+  /** Switches to the next server, unless another caller has already done so. */
+  moveFrom(from: number): void {
+    if (from !== this.#moves) return
+    this.#moves += 1
+    this.#login = undefined
+    for (const onFailover of [...this.#streams]) onFailover()
+  }
+
+  /**
+   * Registers a stream.
+   * @returns A function to call when the stream ends.
+   */
+  trackStream(onFailover: () => void): () => void {
+    this.#streams.add(onFailover)
+    this.#probeLater()
+    return () => void this.#streams.delete(onFailover)
+  }
+
+  /** The authentication token, if a user is configured. */
+  token(): Promise<string | undefined> {
+    if (this.#user === undefined) return Promise.resolve(undefined)
     const call: Call = {
       method: 'auth/authenticate',
-      body: { name: user, password },
+      body: { name: this.#user, password: this.#password },
       repeatable: true,
     }
-    if (login === undefined) isLoggedIn = false
-    login ??= send(call, false).then(
+    if (this.#login === undefined) this.#isLoggedIn = false
+    this.#login ??= this.#send(call, false).then(
       (json) => {
-        issued = (json as { token?: string }).token
-        isLoggedIn = true
-        return issued
+        this.#issued = (json as { token?: string }).token
+        this.#isLoggedIn = true
+        return this.#issued
       },
       (error: unknown) => {
-        login = undefined
+        this.#login = undefined
         if (/is not enabled/.test(errorMessage(error))) return undefined // authentication is disabled
         if (!(error instanceof OutcomeUnknownError)) throw error
         // The request that needs the token has not been sent.
         throw new UnavailableError(`cannot log in: ${error.message}`, { cause: error })
       },
     )
-    return login
+    return this.#login
   }
 
-  function forgetToken(old: string | undefined): void {
-    if (isLoggedIn && old === issued) login = undefined
+  /** The next request logs in again, unless that has happened since this token was issued. */
+  forgetToken(old: string | undefined): void {
+    if (this.#isLoggedIn && old === this.#issued) this.#login = undefined
   }
 
-  async function send(call: Call, withToken: boolean): Promise<object> {
+  request(call: Call): Promise<object> {
+    return this.#send(call, true)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#probe?.cancel()
+    for (const onFailover of [...this.#streams]) onFailover()
+    this.gateway.close()
+  }
+
+  #serverAt(move: number): URL {
+    return this.#servers[move % this.#servers.length] as URL
+  }
+
+  async #send(call: Call, withToken: boolean): Promise<object> {
     const { method, body, timeoutMs = responseTimeoutMs, repeatable = false } = call
     for (let tries = 1, logins = 0; ; ) {
-      if (isClosed) throw new ClosedError('the etcd client was closed')
-      const from = moves
-      const authToken = withToken ? await token() : undefined
-      const request = { server: serverAt(from), method, body, token: authToken, timeoutMs }
-      const reply = await (withToken ? gateway.request(request) : requestToken(gateway, request))
+      if (this.#isClosed) throw new ClosedError('the etcd client was closed')
+      const from = this.#moves
+      const authToken = withToken ? await this.token() : undefined
+      const request = { server: this.#serverAt(from), method, body, token: authToken, timeoutMs }
+      const reply = await (withToken
+        ? this.gateway.request(request)
+        : requestToken(this.gateway, request))
       if ('json' in reply) {
-        replyCount += 1
-        if (method === denied || method.startsWith('kv/')) denied = undefined
-        if (denied === undefined) outage.recovered()
+        this.#replyCount += 1
+        if (method === this.#denied || method.startsWith('kv/')) this.#denied = undefined
+        if (this.#denied === undefined) this.#outage.recovered()
         return reply.json
       }
-      if (reply.elsewhere) moveFrom(from)
-      if (reply.login && withToken && user !== undefined && logins < loginsMax) {
-        forgetToken(authToken)
+      if (reply.elsewhere) this.moveFrom(from)
+      if (reply.login && withToken && this.#user !== undefined && logins < loginsMax) {
+        this.forgetToken(authToken)
         logins += 1
-      } else if (tries < servers.length && mayRetry(reply, repeatable)) {
+      } else if (tries < this.#servers.length && mayRetry(reply, repeatable)) {
         tries += 1
       } else {
         const isDenied = reply.error instanceof ConfigurationError
-        if (isDenied) denied = method
-        if (reply.elsewhere || isDenied) outage.failed(reply.error)
+        if (isDenied) this.#denied = method
+        if (reply.elsewhere || isDenied) this.#outage.failed(reply.error)
         throw reply.error
       }
     }
   }
 
-  function probeLater(): void {
-    if (probe !== undefined || streams.size === 0 || isClosed) return
-    const before = replyCount
+  #probeLater(): void {
+    if (this.#probe !== undefined || this.#streams.size === 0 || this.#isClosed) return
+    const before = this.#replyCount
     const checkHealth = async (): Promise<void> => {
-      const from = moves
-      if (replyCount === before) {
-        const request = { server: serverAt(from), method: 'maintenance/status', body: {} } as const
-        const authToken = await token().catch(() => undefined) // `send` has reported it
-        const reply = await gateway.request({
+      const from = this.#moves
+      if (this.#replyCount === before) {
+        const request = {
+          server: this.#serverAt(from),
+          method: 'maintenance/status',
+          body: {},
+        } as const
+        const authToken = await this.token().catch(() => undefined) // `send` has reported it
+        const reply = await this.gateway.request({
           ...request,
           token: authToken,
           timeoutMs: responseTimeoutMs,
         })
         if ('error' in reply && reply.elsewhere) {
-          outage.failed(reply.error)
-          moveFrom(from)
-        } else if (denied === undefined) outage.recovered()
+          this.#outage.failed(reply.error)
+          this.moveFrom(from)
+        } else if (this.#denied === undefined) this.#outage.recovered()
       }
-      probe = undefined
-      probeLater()
+      this.#probe = undefined
+      this.#probeLater()
     }
-    probe = timers.schedule(probeAfterMs, () => void checkHealth(), { background: true })
-  }
-
-  return {
-    gateway,
-    serversCount: servers.length,
-    isClosed: () => isClosed,
-    current: () => ({ server: serverAt(moves), moves }),
-    moveFrom,
-    trackStream(onFailover) {
-      streams.add(onFailover)
-      probeLater()
-      return () => void streams.delete(onFailover)
-    },
-    token,
-    forgetToken,
-    request: (call) => send(call, true),
-    close() {
-      isClosed = true
-      probe?.cancel()
-      for (const onFailover of [...streams]) onFailover()
-      gateway.close()
-    },
+    this.#probe = this.#timers.schedule(probeAfterMs, () => void checkHealth(), {
+      background: true,
+    })
   }
 }
 

@@ -29,7 +29,7 @@ import {
   turnMs,
   waitersStatement,
 } from './statements.ts'
-import { createWaiterPolls } from './waiter-polls.ts'
+import { WaiterPolls } from './waiter-polls.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -71,7 +71,7 @@ export function mysqlLeases(
   const { clock } = runtime
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const exchange = createExchange(connection)
-  const polls = createWaiterPolls(connection, runtime)
+  const polls = new WaiterPolls(connection, runtime)
 
   function prepareStep(request: LeaseRequest): LeaseStep {
     const { attemptId, ttlMs, holder = '', capacity = 1, shared, line } = request
@@ -114,7 +114,7 @@ export function mysqlLeases(
 
   return {
     capabilities,
-    close: polls.close,
+    close: () => polls.close(),
 
     async acquire(request) {
       requireRequest(request, capabilities)

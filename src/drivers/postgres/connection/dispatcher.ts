@@ -11,6 +11,7 @@ import { type HoldfastError, UnavailableError } from '../../../core/errors/error
 import type { Timer, Timers } from '../../../core/runtime/clock.ts'
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
+import type { StatementsInFlight } from '../../shared/connection/cancellation.ts'
 import { trackStatements } from '../../shared/connection/cancellation.ts'
 import {
   overflowAfterMs,
@@ -19,6 +20,7 @@ import {
 } from '../../shared/connection/overflow.ts'
 import type { PgPool, PostgresClient } from '../server/client-types.ts'
 import { toConnectError, toPostgresError } from '../server/errors.ts'
+import type { StatementCanceller } from './canceller.ts'
 import { createStatementCanceller } from './canceller.ts'
 import { isCopyable, pgSession, type Session, type SessionSource } from './sessions.ts'
 import type { SessionTraits } from './statements.ts'
@@ -39,20 +41,6 @@ export interface StatementKind {
   /** The SQL text, without its values. */
   readonly text: string
   readonly isUrgent: boolean
-}
-
-export interface Dispatcher {
-  /** @throws {HoldfastError} */
-  run<Result>(
-    work: (connection: BorrowedConnection) => Promise<Result>,
-    kind: StatementKind,
-  ): Promise<Result>
-  /** How many statements have succeeded while others waited for a connection. */
-  queueProgress(): number
-  /** Closes the driver's own idle connections. */
-  closeIdle(): void
-  /** Cancels the statements in flight. */
-  close(): Promise<void>
 }
 
 /** The extra connections that are used while a pg pool has none free. */
@@ -259,110 +247,75 @@ function createLanes({ client, sessions, directSessions, timers }: DispatcherOpt
   }
 }
 
-export function createDispatcher(options: DispatcherOptions): Dispatcher {
-  const { timers, responseTimeoutMs, outage } = options
-  const { pool, dedicated, normal, urgent, overflowFor } = createLanes(options)
-  const canceller = createStatementCanceller(options)
-  const inFlight = trackStatements(timers)
-  /** The wait queues by priority: overdue, urgent, normal. Each overdue statement has its own list of lanes. */
-  const overdue = new Set<Waiter>()
-  const queues = [new Set<Waiter>(), new Set<Waiter>()] as const
-  let progress = 0
+export class Dispatcher {
+  readonly #options: DispatcherOptions
+  readonly #outage: Outage
+  readonly #pool: Lane | undefined
+  readonly #dedicated: DedicatedLane[]
+  readonly #normalLanes: Lane[]
+  readonly #urgentLanes: Lane[]
+  readonly #overflowFor: (text: string) => Lane
+  readonly #canceller: StatementCanceller
+  readonly #inFlight: StatementsInFlight
+  /** Urgent statements that have waited too long. They start first, and each has its own list of lanes. */
+  readonly #overdue = new Set<Waiter>()
+  readonly #urgentQueue = new Set<Waiter>()
+  readonly #normalQueue = new Set<Waiter>()
+  #progress = 0
 
-  /** Statements wait only while the driver's own connections are busy, so a release always calls this again. */
-  function startWaiters(): void {
-    for (const waiter of overdue) tryStart(waiter, overdue)
-    for (const queue of queues) {
-      for (const waiter of queue) if (!tryStart(waiter, queue)) break
-    }
+  constructor(options: DispatcherOptions) {
+    this.#options = options
+    this.#outage = options.outage
+    const { pool, dedicated, normal, urgent, overflowFor } = createLanes(options)
+    this.#pool = pool
+    this.#dedicated = dedicated
+    this.#normalLanes = normal
+    this.#urgentLanes = urgent
+    this.#overflowFor = overflowFor
+    this.#canceller = createStatementCanceller(options)
+    this.#inFlight = trackStatements(options.timers)
   }
 
-  function tryStart(waiter: Waiter, queue: Set<Waiter>): boolean {
-    const lane = waiter.lanes.find((candidate) => candidate.hasCapacity())
-    if (lane === undefined) return false
-    queue.delete(waiter)
-    waiter.start(lane)
-    return true
-  }
-
-  /** @returns a function that takes the statement out of its queue. */
-  function enqueue({ text, isUrgent }: StatementKind, start: Waiter['start']): () => void {
-    let queue = queues[isUrgent ? 0 : 1]
-    const waiter: Waiter = { lanes: isUrgent ? urgent : normal, start }
-    queue.add(waiter)
-    startWaiters()
-    function promote(): void {
-      if (!queue.delete(waiter)) return
-      waiter.lanes = [...urgent, overflowFor(text)]
-      queue = overdue.add(waiter)
-      startWaiters()
-    }
-    const timer =
-      isUrgent && queue.has(waiter) ? timers.schedule(overflowAfterMs, promote) : undefined
-    return () => {
-      timer?.cancel()
-      queue.delete(waiter)
-    }
-  }
-
-  async function borrow(lane: Lane): Promise<BorrowedConnection> {
-    try {
-      return await lane.borrow()
-    } catch (cause) {
-      if (pool && lane !== pool && describeError(cause).code === tooManyConnections) {
-        return borrow(pool)
-      }
-      throw toConnectError(cause)
-    }
-  }
-
-  function closeIdle(): void {
-    for (const lane of dedicated) lane.closeIdle()
-  }
-  /** The idle connections lead to the same server, while new ones follow the address to the new primary. */
-  function discardIdle(error: unknown): void {
-    closeIdle()
-    outage.failed(error)
-  }
-
-  function run<Result>(
+  /** @throws {HoldfastError} */
+  run<Result>(
     work: (connection: BorrowedConnection) => Promise<Result>,
     kind: StatementKind,
-  ) {
+  ): Promise<Result> {
+    const { timers, responseTimeoutMs } = this.#options
     return new Promise<Result>((resolve, reject) => {
       let running:
         | { readonly connection: BorrowedConnection; readonly response: Promise<Result> }
         | undefined
       let isExpired = false
-      function end(connection: BorrowedConnection | undefined, isHealthy: boolean): void {
+      const end = (connection: BorrowedConnection | undefined, isHealthy: boolean): void => {
         timer.cancel()
         dequeue()
         untrack()
         connection?.release(isHealthy)
-        startWaiters()
+        this.#startWaiters()
       }
-      async function start(lane: Lane): Promise<void> {
+      const start = async (lane: Lane): Promise<void> => {
         let connection: BorrowedConnection | undefined
         try {
-          connection = await borrow(lane)
+          connection = await this.#borrow(lane)
           if (isExpired) return end(connection, true)
           running = { connection, response: work(connection) }
           const result = await running.response
           if (isExpired) return
           resolve(result)
-          if (queues[1].size > 0) progress += 1
-          outage.recovered()
+          if (this.#normalQueue.size > 0) this.#progress += 1
+          this.#outage.recovered()
           end(connection, true)
         } catch (cause) {
           if (isExpired && running) return
           const error = toPostgresError(cause)
           const { code = '' } = describeError(cause)
-          if (code === readOnly) discardIdle(error)
+          if (code === readOnly) this.#discardIdle(error)
           reject(error)
           end(connection, harmlessCodes.test(code))
         }
       }
-      function expire(): void {
+      const expire = (): void => {
         if (isExpired) return
         isExpired = true
         if (running === undefined) {
@@ -371,29 +324,96 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
           return
         }
         const { connection, response } = running
-        const { outcome, ended } = canceller.cancel(connection, response, kind.text)
+        const { outcome, ended } = this.#canceller.cancel(connection, response, kind.text)
         outcome.then(resolve, (error: HoldfastError) => {
-          if (error.outcome === 'unknown') discardIdle(error)
-          else outage.failed(error)
+          if (error.outcome === 'unknown') this.#discardIdle(error)
+          else this.#outage.failed(error)
           reject(error)
         })
         void ended.then(() => end(connection, false))
       }
       // The timer also keeps the process alive, which the driver's own sockets do not.
       const timer = scheduleTimeout(timers, responseTimeoutMs, expire)
-      const untrack = inFlight.add(expire)
-      const dequeue = enqueue(kind, start)
+      const untrack = this.#inFlight.add(expire)
+      const dequeue = this.#enqueue(kind, start)
     })
   }
 
-  return {
-    run,
-    queueProgress: () => progress,
-    closeIdle,
-    async close() {
-      for (const lane of dedicated) lane.close()
-      await inFlight.drain()
-      canceller.close()
-    },
+  /** How many statements have succeeded while others waited for a connection. */
+  queueProgress(): number {
+    return this.#progress
+  }
+
+  /** Closes the driver's own idle connections. */
+  closeIdle(): void {
+    for (const lane of this.#dedicated) lane.closeIdle()
+  }
+
+  /** Cancels the statements in flight. */
+  async close(): Promise<void> {
+    for (const lane of this.#dedicated) lane.close()
+    await this.#inFlight.drain()
+    this.#canceller.close()
+  }
+
+  /** Statements wait only while the driver's own connections are busy, so a release always calls this again. */
+  #startWaiters(): void {
+    for (const waiter of this.#overdue) this.#tryStart(waiter, this.#overdue)
+    this.#startInOrder(this.#urgentQueue)
+    this.#startInOrder(this.#normalQueue)
+  }
+
+  #startInOrder(queue: Set<Waiter>): void {
+    for (const waiter of queue) {
+      const hasStarted = this.#tryStart(waiter, queue)
+      if (!hasStarted) return
+    }
+  }
+
+  #tryStart(waiter: Waiter, queue: Set<Waiter>): boolean {
+    const lane = waiter.lanes.find((candidate) => candidate.hasCapacity())
+    if (lane === undefined) return false
+    queue.delete(waiter)
+    waiter.start(lane)
+    return true
+  }
+
+  /** @returns a function that takes the statement out of its queue. */
+  #enqueue({ text, isUrgent }: StatementKind, start: Waiter['start']): () => void {
+    let queue = isUrgent ? this.#urgentQueue : this.#normalQueue
+    const waiter: Waiter = { lanes: isUrgent ? this.#urgentLanes : this.#normalLanes, start }
+    queue.add(waiter)
+    this.#startWaiters()
+    const promote = (): void => {
+      if (!queue.delete(waiter)) return
+      waiter.lanes = [...this.#urgentLanes, this.#overflowFor(text)]
+      queue = this.#overdue.add(waiter)
+      this.#startWaiters()
+    }
+    const timer =
+      isUrgent && queue.has(waiter)
+        ? this.#options.timers.schedule(overflowAfterMs, promote)
+        : undefined
+    return () => {
+      timer?.cancel()
+      queue.delete(waiter)
+    }
+  }
+
+  async #borrow(lane: Lane): Promise<BorrowedConnection> {
+    try {
+      return await lane.borrow()
+    } catch (cause) {
+      if (this.#pool && lane !== this.#pool && describeError(cause).code === tooManyConnections) {
+        return this.#borrow(this.#pool)
+      }
+      throw toConnectError(cause)
+    }
+  }
+
+  /** The idle connections lead to the same server, while new ones follow the address to the new primary. */
+  #discardIdle(error: unknown): void {
+    this.closeIdle()
+    this.#outage.failed(error)
   }
 }

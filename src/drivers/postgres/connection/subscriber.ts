@@ -7,14 +7,17 @@ import { describeError } from '../../../core/errors/describe-error.ts'
 import { UnavailableError } from '../../../core/errors/errors.ts'
 import { isSlowPoll } from '../../../core/options/slow-poll.ts'
 import type { Timer, Timers } from '../../../core/runtime/clock.ts'
+import type { OpenOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { ProcessHold } from '../../../core/runtime/lifecycle/process-hold.ts'
 import { processHold } from '../../../core/runtime/lifecycle/process-hold.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { PostgresListener } from '../server/client-types.ts'
 import { toConnectError } from '../server/errors.ts'
+import type { DeferredNotifications } from './deferred-notifications.ts'
 import { createDeferredNotifications, type Query } from './deferred-notifications.ts'
 import type { SessionEvents, SessionSource } from './sessions.ts'
 
@@ -32,14 +35,6 @@ export interface SubscriberOptions {
   onTested(isDelivered: boolean): void
 }
 
-export interface Subscriber {
-  listen(channel: string, listener: PostgresListener): Promise<() => void>
-  isListening(): boolean
-  /** With a slow poll, health checks and reconnects wait for this call, because they would keep the database awake. */
-  onStatement(): void
-  end(): void
-}
-
 const retryMs = 1_000
 const deliveryTimeoutMs = 3_000
 
@@ -55,152 +50,181 @@ export function canReceiveNotifications(
   })
 }
 
-export function createSubscriber(options: SubscriberOptions): Subscriber {
-  const { sessions, timers, outage, pollMs } = options
-  const listeners = new Map<string, Set<PostgresListener>>()
+export class Subscriber {
+  readonly #options: SubscriberOptions
+  readonly #outage: Outage
+  readonly #pollMs: number
+  readonly #hold: ProcessHold
+  readonly #deferred: DeferredNotifications
+  readonly #connect: OpenOnce<void>
+  readonly #listeners = new Map<string, Set<PostgresListener>>()
   /** The `LISTEN` of a channel's first listener. The others must wait for it too. */
-  const subscriptions = new WeakMap<Set<PostgresListener>, Promise<unknown> | undefined>()
-  const hold = processHold(timers)
+  readonly #subscriptions = new WeakMap<Set<PostgresListener>, Promise<unknown> | undefined>()
   /** The connection, from the moment at which new channels must be added to it. */
-  let active: ListenConnection | undefined
-  let current: ListenConnection | undefined
-  let retryTimer: Timer | undefined
-  let pollTimer: Timer | undefined
-  let isEnded = false
-  let hasGap = false
-  let wasUsed = false
-  let onNextStatement: (() => void) | undefined
-  /** Whether to stay silent, because the node has sent nothing since the last call. */
-  function staysIdle(): boolean {
-    const isIdle = isSlowPoll(pollMs) && !wasUsed
-    wasUsed = false
-    return isIdle
-  }
-  const deferred = createDeferredNotifications({
-    timers,
-    query: options.query,
-    isWanted: (channel, payload) =>
-      [...(listeners.get(channel) ?? [])].some(({ wants }) => wants?.(payload) ?? true),
-    deliver(channel, payload) {
-      for (const listener of listeners.get(channel) ?? []) listener.message(payload)
-    },
-  })
+  #active: ListenConnection | undefined
+  #current: ListenConnection | undefined
+  #retryTimer: Timer | undefined
+  #pollTimer: Timer | undefined
+  #isEnded = false
+  #hasGap = false
+  #wasUsed = false
+  #onNextStatement: (() => void) | undefined
 
-  const notifyMissed = (): void => {
-    for (const channelListeners of listeners.values())
-      for (const listener of channelListeners) listener.missed?.()
+  constructor(options: SubscriberOptions) {
+    this.#options = options
+    const { timers } = options
+    this.#outage = options.outage
+    this.#pollMs = options.pollMs
+    this.#hold = processHold(timers)
+    this.#deferred = createDeferredNotifications({
+      timers,
+      query: options.query,
+      isWanted: (channel, payload) =>
+        [...(this.#listeners.get(channel) ?? [])].some(({ wants }) => wants?.(payload) ?? true),
+      deliver: (channel, payload) => {
+        for (const listener of this.#listeners.get(channel) ?? []) listener.message(payload)
+      },
+    })
+    this.#connect = openOnce(() => this.#openConnection())
   }
-  function schedulePoll(): void {
-    if (isEnded) return
-    const poll = (): void => {
-      schedulePoll()
-      notifyMissed()
+
+  async listen(channel: string, listener: PostgresListener): Promise<() => void> {
+    const existing = this.#listeners.get(channel)
+    const channelListeners = existing ?? new Set()
+    this.#listeners.set(channel, channelListeners.add(listener))
+    /** @returns whether it was the channel's last listener. */
+    const remove = (): boolean => {
+      channelListeners.delete(listener)
+      const isLast =
+        channelListeners.size === 0 && this.#listeners.get(channel) === channelListeners
+      if (isLast) this.#listeners.delete(channel)
+      return isLast
     }
-    pollTimer?.cancel()
-    pollTimer = timers.schedule(pollMs, poll, { background: true })
-  }
-
-  function onFailure(connection: ListenConnection | undefined, error: unknown): void {
-    connection?.close()
-    if (isEnded || connection !== current) return
-    active = current = undefined
-    hasGap = true
-    // A database that suspends closes its idle connections. That is an outage only if the reconnect fails.
-    const isIdle = connection !== undefined && staysIdle()
-    if (!isIdle) outage.failed(error)
-    if (connection !== undefined) options.onLost()
-    retryTimer?.cancel()
-    const reconnect = (): void => {
-      onNextStatement = undefined
-      retryTimer?.cancel()
-      connect().catch(() => {}) // `connect` reports it
+    this.#hold.begin()
+    try {
+      if (!existing)
+        this.#subscriptions.set(channelListeners, this.#active?.run(`listen "${channel}"`))
+      await Promise.all([this.#subscriptions.get(channelListeners), this.#connect()])
+    } catch (error) {
+      remove()
+      throw toConnectError(error)
+    } finally {
+      this.#hold.end()
     }
-    onNextStatement = isIdle ? reconnect : undefined
-    retryTimer = timers.schedule(isIdle ? pollMs : retryMs, reconnect, { background: true })
-    connect.forget()
+    return () => {
+      const wasLast = remove()
+      // If it fails, the channel is gone with its connection.
+      if (wasLast) this.#active?.run(`unlisten "${channel}"`).catch(() => {})
+    }
   }
 
-  async function subscribe(connection: ListenConnection): Promise<void> {
-    active = connection
-    connection.startHealthCheck(staysIdle)
-    for (const channel of [...listeners.keys()]) await connection.run(`listen "${channel}"`)
-    if (connection !== current) return
-    pollTimer?.cancel()
-    outage.recovered()
-    if (hasGap) notifyMissed()
-    hasGap = false
+  isListening(): boolean {
+    return this.#active !== undefined
   }
 
-  /** Runs in the background. Listeners poll until it succeeds. */
-  async function testAndSubscribe(connection: ListenConnection): Promise<void> {
-    schedulePoll()
-    hasGap = true
-    const isDelivered =
-      (await sessions.isDedicated()) && (await canReceiveNotifications(connection, options.notify))
-    if (isEnded || connection !== current) return
-    options.onTested(isDelivered)
-    if (isDelivered) return subscribe(connection)
-    connection.close()
-    outage.recovered()
+  /** With a slow poll, health checks and reconnects wait for this call, because they would keep the database awake. */
+  onStatement(): void {
+    this.#wasUsed = true
+    this.#onNextStatement?.()
   }
 
-  const connect = openOnce(async () => {
+  end(): void {
+    this.#isEnded = true
+    this.#deferred.close()
+    this.#retryTimer?.cancel()
+    this.#pollTimer?.cancel()
+    this.#current?.close()
+  }
+
+  async #openConnection(): Promise<void> {
+    const { sessions, timers } = this.#options
     let connection: ListenConnection | undefined
     try {
       connection = await openListenConnection(sessions, timers, {
-        onLost: (error) => connection && onFailure(connection, error),
-        onNotification: deferred.receive,
+        onLost: (error) => connection && this.#onFailure(connection, error),
+        onNotification: this.#deferred.receive,
       })
-      current = connection
-      if (isEnded) connection.close()
-      else if (connection.isDirect) await subscribe(connection)
-      else testAndSubscribe(connection).catch((error: unknown) => onFailure(connection, error))
+      this.#current = connection
+      if (this.#isEnded) connection.close()
+      else if (connection.isDirect) await this.#subscribe(connection)
+      else
+        this.#testAndSubscribe(connection).catch((error: unknown) =>
+          this.#onFailure(connection, error),
+        )
     } catch (error) {
-      onFailure(connection, error)
+      this.#onFailure(connection, error)
       throw error
     }
-  })
+  }
 
-  return {
-    async listen(channel, listener) {
-      const existing = listeners.get(channel)
-      const channelListeners = existing ?? new Set()
-      listeners.set(channel, channelListeners.add(listener))
-      const remove = (): boolean => {
-        channelListeners.delete(listener)
-        return (
-          channelListeners.size === 0 &&
-          listeners.get(channel) === channelListeners &&
-          listeners.delete(channel)
-        )
-      }
-      hold.begin()
-      try {
-        if (!existing) subscriptions.set(channelListeners, active?.run(`listen "${channel}"`))
-        await Promise.all([subscriptions.get(channelListeners), connect()])
-      } catch (error) {
-        remove()
-        throw toConnectError(error)
-      } finally {
-        hold.end()
-      }
-      return () => {
-        // If it fails, the channel is gone with its connection.
-        if (remove()) active?.run(`unlisten "${channel}"`).catch(() => {})
-      }
-    },
-    isListening: () => active !== undefined,
-    onStatement() {
-      wasUsed = true
-      onNextStatement?.()
-    },
-    end() {
-      isEnded = true
-      deferred.close()
-      retryTimer?.cancel()
-      pollTimer?.cancel()
-      current?.close()
-    },
+  /** Whether to stay silent, because the node has sent nothing since the last call. */
+  #staysIdle(): boolean {
+    const isIdle = isSlowPoll(this.#pollMs) && !this.#wasUsed
+    this.#wasUsed = false
+    return isIdle
+  }
+
+  #notifyMissed(): void {
+    for (const channelListeners of this.#listeners.values())
+      for (const listener of channelListeners) listener.missed?.()
+  }
+
+  #schedulePoll(): void {
+    if (this.#isEnded) return
+    const poll = (): void => {
+      this.#schedulePoll()
+      this.#notifyMissed()
+    }
+    this.#pollTimer?.cancel()
+    this.#pollTimer = this.#options.timers.schedule(this.#pollMs, poll, { background: true })
+  }
+
+  #onFailure(connection: ListenConnection | undefined, error: unknown): void {
+    connection?.close()
+    if (this.#isEnded || connection !== this.#current) return
+    this.#active = undefined
+    this.#current = undefined
+    this.#hasGap = true
+    // A database that suspends closes its idle connections. That is an outage only if the reconnect fails.
+    const isIdle = connection !== undefined && this.#staysIdle()
+    if (!isIdle) this.#outage.failed(error)
+    if (connection !== undefined) this.#options.onLost()
+    this.#retryTimer?.cancel()
+    const reconnect = (): void => {
+      this.#onNextStatement = undefined
+      this.#retryTimer?.cancel()
+      this.#connect().catch(() => {}) // `connect` reports it
+    }
+    this.#onNextStatement = isIdle ? reconnect : undefined
+    this.#retryTimer = this.#options.timers.schedule(isIdle ? this.#pollMs : retryMs, reconnect, {
+      background: true,
+    })
+    this.#connect.forget()
+  }
+
+  async #subscribe(connection: ListenConnection): Promise<void> {
+    this.#active = connection
+    connection.startHealthCheck(() => this.#staysIdle())
+    for (const channel of [...this.#listeners.keys()]) await connection.run(`listen "${channel}"`)
+    if (connection !== this.#current) return
+    this.#pollTimer?.cancel()
+    this.#outage.recovered()
+    if (this.#hasGap) this.#notifyMissed()
+    this.#hasGap = false
+  }
+
+  /** Runs in the background. Listeners poll until it succeeds. */
+  async #testAndSubscribe(connection: ListenConnection): Promise<void> {
+    this.#schedulePoll()
+    this.#hasGap = true
+    const isDelivered =
+      (await this.#options.sessions.isDedicated()) &&
+      (await canReceiveNotifications(connection, this.#options.notify))
+    if (this.#isEnded || connection !== this.#current) return
+    this.#options.onTested(isDelivered)
+    if (isDelivered) return this.#subscribe(connection)
+    connection.close()
+    this.#outage.recovered()
   }
 }
 

@@ -11,7 +11,7 @@ import { sleep } from '../../../core/runtime/sleep.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnection, RedisConnectionOptions } from '../client.ts'
 import { isMigrating, isMoved } from '../server/errors.ts'
-import { createSubscriber, type Subscriber } from '../server/subscriber.ts'
+import { Subscriber } from '../server/subscriber.ts'
 import type { ClusterEntry } from './clients.ts'
 import { shardChannels } from './shard-channels.ts'
 import {
@@ -146,11 +146,7 @@ function openClusterSubscriber(
     if (server === undefined) throw new UnavailableError('the Redis Cluster has no primary')
     return server.client
   }
-  const subscriber = createSubscriber(
-    nextClient,
-    options,
-    outages('the pub/sub connection to Redis'),
-  )
+  const subscriber = new Subscriber(nextClient, options, outages('the pub/sub connection to Redis'))
   // A server that was removed from the cluster still responds, but receives no messages.
   slots.onRefresh(() => {
     if (server !== undefined && !slots.has(server)) subscriber.reconnect()

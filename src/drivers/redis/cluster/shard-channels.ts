@@ -5,7 +5,7 @@
 import { ClosedError } from '../../../core/errors/errors.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnectionOptions, RedisListener } from '../client.ts'
-import { createSubscriber, type Subscriber } from '../server/subscriber.ts'
+import { Subscriber } from '../server/subscriber.ts'
 import type { ClusterServer, SlotMap } from './slots.ts'
 
 export interface ShardChannels {
@@ -22,7 +22,7 @@ export function shardChannels(slots: SlotMap, options: RedisConnectionOptions): 
   let isSupported: boolean | undefined
   let isClosed = false
   const connect = ({ client }: ClusterServer): Subscriber =>
-    createSubscriber(
+    new Subscriber(
       () => client,
       { ...options, usesShardChannels: true },
       outages('the sharded pub/sub connection to Redis'),

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { trackOutage } from '../../../../src/core/runtime/lifecycle/outage.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { classifyGrpcError } from '../../../../src/drivers/etcd/protocol/errors.ts'
-import { failover } from '../../../../src/drivers/etcd/protocol/failover.ts'
+import { Failover } from '../../../../src/drivers/etcd/protocol/failover.ts'
 import type { Gateway } from '../../../../src/drivers/etcd/protocol/gateway.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
@@ -19,7 +19,7 @@ it.each([
       async *stream() {},
       close() {},
     }
-    const requesting = failover(runtime.timers, 0, gateway, [new URL('http://etcd')], {
+    const requesting = new Failover(runtime.timers, 0, gateway, [new URL('http://etcd')], {
       user: 'app',
       password: 'secret',
       outage: trackOutage({ runtime, observer }, { task: 'etcd' }),

@@ -37,49 +37,174 @@ export interface PendingOptions {
   wake(): void
 }
 
-export interface PendingProposals {
-  propose(command: Uint8Array, options: WaitOptions): Promise<Uint8Array>
+/** The number of results kept while a remote leader has not yet reported a proposal's index. */
+const recentMax = 4_096
+
+export class PendingProposals {
+  readonly #runtime: Runtime
+  readonly #options: PendingOptions
+  // Ids must differ after each start, even within one process, because the leader deduplicates them.
+  readonly #idPrefix: string
+  #queue: Proposal[] = []
+  /** Proposals that wait for a leader. */
+  #parked: Proposal[] = []
+  readonly #submitted = new Map<string, readonly Proposal[]>()
+  readonly #byIndex = new Map<number, { readonly term: number; readonly proposal: Proposal }[]>()
+  readonly #recent = new Map<number, { readonly term: number; readonly result?: Uint8Array }>()
+  #appliedIndex = 0
+  #count = 0
+  #bytes = 0
+  #batches = 0
+  #endReason: string | undefined
+
+  constructor(runtime: Runtime, options: PendingOptions) {
+    this.#runtime = runtime
+    this.#options = options
+    this.#idPrefix = runtime.random.id('raft-proposals').slice(0, 16)
+  }
+
+  propose(command: Uint8Array, wait: WaitOptions): Promise<Uint8Array> {
+    if (this.#endReason !== undefined) throw new UnavailableError(this.#endReason)
+    if (wait.signal?.aborted) throw new CancelledError('the wait was aborted before it began')
+    const { proposalsMax, proposalBytesMax } = this.#options
+    const exceedsBytes = this.#count > 0 && this.#bytes + command.length > proposalBytesMax
+    if (this.#count >= proposalsMax || exceedsBytes) {
+      throw new LimitExceededError(`${this.#count} proposals of ${this.#bytes} bytes wait already`)
+    }
+    this.#count += 1
+    this.#bytes += command.length
+    const proposal: Proposal = {
+      command,
+      place: 'queue',
+      wait: cancellableWait(
+        this.#runtime,
+        wait,
+        (why) => this.#abortError(proposal, why),
+        () => {
+          this.#count -= 1
+          this.#bytes -= command.length
+        },
+      ),
+    }
+    this.#queue.push(proposal)
+    this.#options.wake()
+    return proposal.wait.promise
+  }
+
   /** What may be handed to the machine now. */
-  take(): readonly ProposalBatch[]
-  accepted(accepted: Accepted): void
+  take(): readonly ProposalBatch[] {
+    this.#queue = this.#queue.filter(({ wait }) => !wait.over)
+    const taken: ProposalBatch[] = []
+    while (this.#queue.length > 0) {
+      const batch = this.#nextBatch()
+      this.#batches += 1
+      const id = `${this.#idPrefix}-${this.#batches}`
+      for (const proposal of batch) proposal.place = 'machine'
+      this.#submitted.set(id, batch)
+      taken.push({ id, commands: batch.map(({ command }) => command) })
+    }
+    return taken
+  }
+
+  accepted({ id, index, term }: Accepted): void {
+    const batch = this.#submitted.get(id) ?? []
+    this.#submitted.delete(id)
+    for (const [offset, proposal] of batch.entries()) this.#place(proposal, index + offset, term)
+    if (this.#submitted.size === 0) this.#recent.clear()
+  }
+
   /**
    * Fails the batch, or parks it until there is a leader.
    * @returns `false` if the id does not belong to a batch.
    */
-  refused(id: string, reason: Refusal): boolean
+  refused(id: string, reason: Refusal): boolean {
+    const batch = this.#submitted.get(id)
+    if (batch === undefined) return false
+    this.#submitted.delete(id)
+    for (const proposal of batch) {
+      if (reason === 'lost') {
+        proposal.wait.reject(
+          new OutcomeUnknownError('the leader it was sent to said no more; it may be applied'),
+        )
+        continue
+      }
+      proposal.place = 'queue'
+      if (reason === 'full') {
+        proposal.wait.reject(new UnavailableError('the leader has too much uncommitted'))
+      } else this.#parked.push(proposal)
+    }
+    return true
+  }
+
   /** The entry at `index` is applied. `result` is absent for one that is no command. */
-  applied(index: number, term: number, result: Uint8Array | undefined): void
+  applied(index: number, term: number, result: Uint8Array | undefined): void {
+    this.#appliedIndex = index
+    if (this.#submitted.size > 0) {
+      this.#recent.set(index, result === undefined ? { term } : { term, result })
+      if (this.#recent.size > recentMax)
+        for (const oldest of this.#recent.keys()) {
+          this.#recent.delete(oldest)
+          break
+        }
+    }
+    const waiters = this.#byIndex.get(index)
+    if (waiters === undefined) return
+    this.#byIndex.delete(index)
+    for (const waiter of waiters) this.#settle(waiter.proposal, index, waiter.term === term, result)
+  }
+
   /** A snapshot has replaced the entries up to `index`, so their outcomes are unknown. */
-  skipped(index: number): void
+  skipped(index: number): void {
+    this.#appliedIndex = Math.max(this.#appliedIndex, index)
+    this.#recent.clear()
+    for (const [at, waiters] of this.#byIndex) {
+      if (at > index) continue
+      this.#byIndex.delete(at)
+      for (const { proposal } of waiters) {
+        proposal.wait.reject(new OutcomeUnknownError(`entry ${at} came as part of a snapshot`))
+      }
+    }
+  }
+
   /** There may be a leader now: refused proposals are tried again. */
-  retry(): void
-  readonly waitsForLeader: boolean
-  readonly count: number
+  retry(): void {
+    if (this.#parked.length === 0) return
+    this.#queue = [...this.#parked, ...this.#queue]
+    this.#parked = []
+    this.#options.wake()
+  }
+
+  get waitsForLeader(): boolean {
+    return this.#parked.length > 0
+  }
+
+  get count(): number {
+    return this.#count
+  }
+
   /** Fails the proposals that wait now, each with the outcome of its stage. */
-  failAll(reason: string): void
+  failAll(reason: string): void {
+    for (const { wait } of [...this.#queue, ...this.#parked])
+      wait.reject(new UnavailableError(reason))
+    const unknown = [
+      ...this.#submitted.values(),
+      ...[...this.#byIndex.values()].map(proposalsOf),
+    ].flat()
+    for (const { wait } of unknown) wait.reject(new OutcomeUnknownError(reason))
+    this.#queue = []
+    this.#parked = []
+    this.#submitted.clear()
+    this.#byIndex.clear()
+    this.#recent.clear()
+  }
+
   /** Nothing will be handed over or applied any more. */
-  end(reason: string): void
-}
+  end(reason: string): void {
+    this.#endReason = reason
+    this.failAll(reason)
+  }
 
-/** The number of results kept while a remote leader has not yet reported a proposal's index. */
-const recentMax = 4_096
-
-export function pendingProposals(runtime: Runtime, options: PendingOptions): PendingProposals {
-  // Ids must differ after each start, even within one process, because the leader deduplicates them.
-  const idPrefix = runtime.random.id('raft-proposals').slice(0, 16)
-  let queue: Proposal[] = []
-  /** Proposals that wait for a leader. */
-  let parked: Proposal[] = []
-  const submitted = new Map<string, readonly Proposal[]>()
-  const byIndex = new Map<number, { readonly term: number; readonly proposal: Proposal }[]>()
-  const recent = new Map<number, { readonly term: number; readonly result?: Uint8Array }>()
-  let appliedIndex = 0
-  let count = 0
-  let bytes = 0
-  let batches = 0
-  let endReason: string | undefined
-
-  function abortError(proposal: Proposal, why: 'timeout' | 'aborted'): HoldfastError {
+  #abortError(proposal: Proposal, why: 'timeout' | 'aborted'): HoldfastError {
     const text = why === 'timeout' ? 'the time is up' : 'the wait was aborted'
     if (proposal.place !== 'queue') {
       return new OutcomeUnknownError(`${text}; the command may be applied, now or later`)
@@ -88,46 +213,19 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
     return new UnavailableError(`${text}: no leader took the command`)
   }
 
-  function propose(command: Uint8Array, wait: WaitOptions): Promise<Uint8Array> {
-    if (endReason !== undefined) throw new UnavailableError(endReason)
-    if (wait.signal?.aborted) throw new CancelledError('the wait was aborted before it began')
-    const { proposalsMax, proposalBytesMax } = options
-    if (count >= proposalsMax || (count > 0 && bytes + command.length > proposalBytesMax)) {
-      throw new LimitExceededError(`${count} proposals of ${bytes} bytes wait already`)
-    }
-    count += 1
-    bytes += command.length
-    const proposal: Proposal = {
-      command,
-      place: 'queue',
-      wait: cancellableWait(
-        runtime,
-        wait,
-        (why) => abortError(proposal, why),
-        () => {
-          count -= 1
-          bytes -= command.length
-        },
-      ),
-    }
-    queue.push(proposal)
-    options.wake()
-    return proposal.wait.promise
-  }
-
-  function nextBatch(): readonly Proposal[] {
+  #nextBatch(): readonly Proposal[] {
     let size = 0
     let taken = 0
-    for (const { command } of queue) {
-      if (taken >= options.batchMax) break
-      if (taken > 0 && size + command.length > options.batchBytesMax) break
+    for (const { command } of this.#queue) {
+      if (taken >= this.#options.batchMax) break
+      if (taken > 0 && size + command.length > this.#options.batchBytesMax) break
       size += command.length
       taken += 1
     }
-    return queue.splice(0, taken)
+    return this.#queue.splice(0, taken)
   }
 
-  function settle(
+  #settle(
     { place, wait }: Proposal,
     index: number,
     termMatches: boolean,
@@ -144,115 +242,20 @@ export function pendingProposals(runtime: Runtime, options: PendingOptions): Pen
     )
   }
 
-  function place(proposal: Proposal, index: number, term: number): void {
+  #place(proposal: Proposal, index: number, term: number): void {
     proposal.place = 'log'
     if (proposal.wait.over) return
-    if (index > appliedIndex) {
-      const waiters = byIndex.get(index) ?? []
+    if (index > this.#appliedIndex) {
+      const waiters = this.#byIndex.get(index) ?? []
       waiters.push({ term, proposal })
-      byIndex.set(index, waiters)
+      this.#byIndex.set(index, waiters)
       return
     }
     // The entry was applied before the leader reported its index, so its result is in `recent` or lost.
-    const applied = recent.get(index)
+    const applied = this.#recent.get(index)
     if (applied === undefined) {
       proposal.wait.reject(new OutcomeUnknownError(`entry ${index} was applied long ago`))
-    } else settle(proposal, index, applied.term === term, applied.result)
-  }
-
-  function failAll(reason: string): void {
-    for (const { wait } of [...queue, ...parked]) wait.reject(new UnavailableError(reason))
-    const unknown = [...submitted.values(), ...[...byIndex.values()].map(proposalsOf)].flat()
-    for (const { wait } of unknown) wait.reject(new OutcomeUnknownError(reason))
-    queue = []
-    parked = []
-    submitted.clear()
-    byIndex.clear()
-    recent.clear()
-  }
-
-  return {
-    propose,
-    take() {
-      queue = queue.filter(({ wait }) => !wait.over)
-      const taken: ProposalBatch[] = []
-      while (queue.length > 0) {
-        const batch = nextBatch()
-        batches += 1
-        const id = `${idPrefix}-${batches}`
-        for (const proposal of batch) proposal.place = 'machine'
-        submitted.set(id, batch)
-        taken.push({ id, commands: batch.map(({ command }) => command) })
-      }
-      return taken
-    },
-    accepted({ id, index, term }) {
-      const batch = submitted.get(id) ?? []
-      submitted.delete(id)
-      for (const [offset, proposal] of batch.entries()) place(proposal, index + offset, term)
-      if (submitted.size === 0) recent.clear()
-    },
-    refused(id, reason) {
-      const batch = submitted.get(id)
-      if (batch === undefined) return false
-      submitted.delete(id)
-      for (const proposal of batch) {
-        if (reason === 'lost') {
-          proposal.wait.reject(
-            new OutcomeUnknownError('the leader it was sent to said no more; it may be applied'),
-          )
-          continue
-        }
-        proposal.place = 'queue'
-        if (reason === 'full') {
-          proposal.wait.reject(new UnavailableError('the leader has too much uncommitted'))
-        } else parked.push(proposal)
-      }
-      return true
-    },
-    applied(index, term, result) {
-      appliedIndex = index
-      if (submitted.size > 0) {
-        recent.set(index, result === undefined ? { term } : { term, result })
-        if (recent.size > recentMax)
-          for (const oldest of recent.keys()) {
-            recent.delete(oldest)
-            break
-          }
-      }
-      const waiters = byIndex.get(index)
-      if (waiters === undefined) return
-      byIndex.delete(index)
-      for (const waiter of waiters) settle(waiter.proposal, index, waiter.term === term, result)
-    },
-    skipped(index) {
-      appliedIndex = Math.max(appliedIndex, index)
-      recent.clear()
-      for (const [at, waiters] of byIndex) {
-        if (at > index) continue
-        byIndex.delete(at)
-        for (const { proposal } of waiters) {
-          proposal.wait.reject(new OutcomeUnknownError(`entry ${at} came as part of a snapshot`))
-        }
-      }
-    },
-    retry() {
-      if (parked.length === 0) return
-      queue = [...parked, ...queue]
-      parked = []
-      options.wake()
-    },
-    get waitsForLeader() {
-      return parked.length > 0
-    },
-    get count() {
-      return count
-    },
-    failAll,
-    end(reason) {
-      endReason = reason
-      failAll(reason)
-    },
+    } else this.#settle(proposal, index, applied.term === term, applied.result)
   }
 }
 

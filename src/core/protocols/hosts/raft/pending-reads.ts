@@ -15,124 +15,126 @@ export interface ReadIndexRequest {
   readonly by: ReadMode
 }
 
-export interface PendingReads {
-  wait(by: ReadMode, options: WaitOptions): Promise<void>
-  /** Returns the requests to send now. */
-  take(): readonly ReadIndexRequest[]
-  onReadIndex(id: string, index: number, applied: number): void
-  /** @returns `false` if the id is not of a read. */
-  refused(id: string, reason: Refusal): boolean
-  applied(index: number): void
-  retry(): void
-  readonly waitsForLeader: boolean
-  /** Fails the reads that wait now. */
-  failAll(reason: string): void
-  end(reason: string): void
-}
-
 export interface PendingReadOptions {
   readonly readsMax: number
   wake(): void
 }
 
-export function pendingReads(runtime: Runtime, options: PendingReadOptions): PendingReads {
-  type Readers = CancellableWait<void>[]
-  // The prefix keeps a response from before a restart from matching a new request.
-  const idPrefix = runtime.random.id('raft-reads').slice(0, 16)
-  const queued: Record<ReadMode, Readers> = { quorum: [], lease: [] }
-  const inFlight = new Map<string, Readers>()
-  let parked: Readers = []
-  /** Readers that have their read index, and wait until it is applied here. */
-  let behind: { readonly index: number; readonly readers: Readers }[] = []
-  let count = 0
-  let requestCount = 0
-  let endReason: string | undefined
+type Readers = CancellableWait<void>[]
 
-  function failAll(reason: string): void {
-    const rest = [parked, queued.quorum, queued.lease, ...inFlight.values()]
-    for (const reader of [...rest, ...behind.map(({ readers }) => readers)].flat()) {
-      reader.reject(new UnavailableError(reason))
-    }
-    inFlight.clear()
-    parked = []
-    behind = []
+export class PendingReads {
+  readonly #runtime: Runtime
+  readonly #options: PendingReadOptions
+  // The prefix keeps a response from before a restart from matching a new request.
+  readonly #idPrefix: string
+  readonly #queued: Record<ReadMode, Readers> = { quorum: [], lease: [] }
+  readonly #inFlight = new Map<string, Readers>()
+  #parked: Readers = []
+  /** Readers that have their read index, and wait until it is applied here. */
+  #behind: { readonly index: number; readonly readers: Readers }[] = []
+  #count = 0
+  #requestCount = 0
+  #endReason: string | undefined
+
+  constructor(runtime: Runtime, options: PendingReadOptions) {
+    this.#runtime = runtime
+    this.#options = options
+    this.#idPrefix = runtime.random.id('raft-reads').slice(0, 16)
   }
 
-  return {
-    wait(by, wait) {
-      if (endReason !== undefined) throw new UnavailableError(endReason)
-      if (wait.signal?.aborted) throw new CancelledError('the wait was aborted before it began')
-      if (count >= options.readsMax) throw new LimitExceededError(`${count} reads wait already`)
-      count += 1
-      const reader = cancellableWait<void>(
-        runtime,
-        wait,
-        (why) =>
-          why === 'timeout'
-            ? new UnavailableError('no quorum answered in time')
-            : new CancelledError('the wait was aborted'),
-        () => {
-          count -= 1
-        },
-      )
-      queued[by].push(reader)
-      options.wake()
-      return reader.promise
-    },
-    take() {
-      const taken: ReadIndexRequest[] = []
-      for (const by of ['quorum', 'lease'] as const) {
-        const readers = queued[by].filter(({ over }) => !over)
-        queued[by] = []
-        if (readers.length === 0) continue
-        requestCount += 1
-        const id = `${idPrefix}-r${requestCount}`
-        inFlight.set(id, readers)
-        taken.push({ id, by })
-      }
-      return taken
-    },
-    onReadIndex(id, index, applied) {
-      const readers = inFlight.get(id)
-      if (readers === undefined) return
-      inFlight.delete(id)
-      if (index > applied) behind.push({ index, readers })
-      else for (const reader of readers) reader.resolve()
-    },
-    refused(id, reason) {
-      const readers = inFlight.get(id)
-      if (readers === undefined) return false
-      inFlight.delete(id)
-      if (reason === 'full') {
-        const error = new UnavailableError('the leader has too many reads waiting')
-        for (const reader of readers) reader.reject(error)
-      } else if (reason === 'lease-unsure') {
-        // Falls back to a quorum read, which is slower but equally safe.
-        queued.quorum.push(...readers)
-        options.wake()
-      } else parked.push(...readers)
-      return true
-    },
-    applied(index) {
-      if (behind.length === 0) return
-      const reached = behind.filter((batch) => batch.index <= index)
-      if (reached.length === 0) return
-      behind = behind.filter((batch) => batch.index > index)
-      for (const { readers } of reached) for (const reader of readers) reader.resolve()
-    },
-    retry() {
-      if (parked.length === 0) return
-      queued.quorum.push(...parked)
-      parked = []
-      options.wake()
-    },
-    get waitsForLeader() {
-      return parked.length > 0
-    },
-    failAll,
-    end(reason) {
-      endReason = reason
-      failAll(reason)
-    },
+  wait(by: ReadMode, wait: WaitOptions): Promise<void> {
+    if (this.#endReason !== undefined) throw new UnavailableError(this.#endReason)
+    if (wait.signal?.aborted) throw new CancelledError('the wait was aborted before it began')
+    if (this.#count >= this.#options.readsMax)
+      throw new LimitExceededError(`${this.#count} reads wait already`)
+    this.#count += 1
+    const reader = cancellableWait<void>(
+      this.#runtime,
+      wait,
+      (why) =>
+        why === 'timeout'
+          ? new UnavailableError('no quorum answered in time')
+          : new CancelledError('the wait was aborted'),
+      () => {
+        this.#count -= 1
+      },
+    )
+    this.#queued[by].push(reader)
+    this.#options.wake()
+    return reader.promise
+  }
+
+  /** Returns the requests to send now. */
+  take(): readonly ReadIndexRequest[] {
+    const taken: ReadIndexRequest[] = []
+    for (const by of ['quorum', 'lease'] as const) {
+      const readers = this.#queued[by].filter(({ over }) => !over)
+      this.#queued[by] = []
+      if (readers.length === 0) continue
+      this.#requestCount += 1
+      const id = `${this.#idPrefix}-r${this.#requestCount}`
+      this.#inFlight.set(id, readers)
+      taken.push({ id, by })
+    }
+    return taken
+  }
+
+  onReadIndex(id: string, index: number, applied: number): void {
+    const readers = this.#inFlight.get(id)
+    if (readers === undefined) return
+    this.#inFlight.delete(id)
+    if (index > applied) this.#behind.push({ index, readers })
+    else for (const reader of readers) reader.resolve()
+  }
+
+  /** @returns `false` if the id is not of a read. */
+  refused(id: string, reason: Refusal): boolean {
+    const readers = this.#inFlight.get(id)
+    if (readers === undefined) return false
+    this.#inFlight.delete(id)
+    if (reason === 'full') {
+      const error = new UnavailableError('the leader has too many reads waiting')
+      for (const reader of readers) reader.reject(error)
+    } else if (reason === 'lease-unsure') {
+      // Falls back to a quorum read, which is slower but equally safe.
+      this.#queued.quorum.push(...readers)
+      this.#options.wake()
+    } else this.#parked.push(...readers)
+    return true
+  }
+
+  applied(index: number): void {
+    if (this.#behind.length === 0) return
+    const reached = this.#behind.filter((batch) => batch.index <= index)
+    if (reached.length === 0) return
+    this.#behind = this.#behind.filter((batch) => batch.index > index)
+    for (const { readers } of reached) for (const reader of readers) reader.resolve()
+  }
+
+  retry(): void {
+    if (this.#parked.length === 0) return
+    this.#queued.quorum.push(...this.#parked)
+    this.#parked = []
+    this.#options.wake()
+  }
+
+  get waitsForLeader(): boolean {
+    return this.#parked.length > 0
+  }
+
+  /** Fails the reads that wait now. */
+  failAll(reason: string): void {
+    const rest = [this.#parked, this.#queued.quorum, this.#queued.lease, ...this.#inFlight.values()]
+    for (const reader of [...rest, ...this.#behind.map(({ readers }) => readers)].flat()) {
+      reader.reject(new UnavailableError(reason))
+    }
+    this.#inFlight.clear()
+    this.#parked = []
+    this.#behind = []
+  }
+
+  end(reason: string): void {
+    this.#endReason = reason
+    this.failAll(reason)
   }
 }

@@ -7,8 +7,8 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { RaftInput, RaftOutputs } from '../../raft/types.ts'
 import type { HostLimits } from './options.ts'
 import { type AdminRequests, pendingAdminRequests } from './pending-admin-requests.ts'
-import { type PendingProposals, pendingProposals } from './pending-proposals.ts'
-import { type PendingReads, pendingReads } from './pending-reads.ts'
+import { PendingProposals } from './pending-proposals.ts'
+import { PendingReads } from './pending-reads.ts'
 
 export interface PendingRequests {
   readonly proposals: PendingProposals
@@ -31,8 +31,8 @@ export function pendingRequests(
   limits: HostLimits,
   wake: () => void,
 ): PendingRequests {
-  const proposals = pendingProposals(runtime, { ...limits, ...batch, wake })
-  const reads = pendingReads(runtime, { readsMax: limits.readsMax, wake })
+  const proposals = new PendingProposals(runtime, { ...limits, ...batch, wake })
+  const reads = new PendingReads(runtime, { readsMax: limits.readsMax, wake })
   const admin = pendingAdminRequests(runtime)
   return {
     proposals,

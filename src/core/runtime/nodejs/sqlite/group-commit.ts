@@ -64,215 +64,222 @@ export interface GroupCommitOptions {
   onCommit(): void
 }
 
-export interface GroupCommit {
-  readonly database: SyncDatabase
-  readonly idle: boolean
-  push(work: QueuedBatch): void
-  /** Resolves when the queue is empty. */
-  drained(): Promise<void>
-}
-
 /** The limits of one transaction, so that other processes can get the write lock. */
 const groupMax = 512
 const groupMs = 20
 
-export function groupCommit(options: GroupCommitOptions): GroupCommit {
-  const { path, pass = (call) => call() } = options
-  const identity = fileIdentity(path)
-  let database = options.database
-  let runner: BatchRunner = batchRunner(database)
-  let queue: QueuedBatch[] = []
-  let timer: NodeJS.Immediate | NodeJS.Timeout | undefined
-  const backoff = writeLockBackoff()
-  let synchronous = ''
-  let corruption: CorruptDataError | undefined
-  let needsReopen = false
-  let savepointCommitsLeft = 0
-  const idleWaiters: (() => void)[] = []
+export class GroupCommit {
+  readonly #options: GroupCommitOptions
+  readonly #path: string
+  readonly #pass: CallGuard
+  readonly #identity: string
+  #database: SyncDatabase
+  #runner: BatchRunner
+  #queue: QueuedBatch[] = []
+  #timer: NodeJS.Immediate | NodeJS.Timeout | undefined
+  readonly #backoff = writeLockBackoff()
+  #synchronous = ''
+  #corruption: CorruptDataError | undefined
+  #needsReopen = false
+  #savepointCommitsLeft = 0
+  readonly #idleWaiters: (() => void)[] = []
 
-  function schedule(delayMs: number): void {
-    if (timer !== undefined) return
-    const run = (): void => pass(processQueue)
-    timer = delayMs === 0 ? setImmediate(run) : setTimeout(run, delayMs)
+  constructor(options: GroupCommitOptions) {
+    this.#options = options
+    const { path, pass = (call) => call() } = options
+    this.#path = path
+    this.#pass = pass
+    this.#identity = fileIdentity(path)
+    this.#database = options.database
+    this.#runner = batchRunner(this.#database)
   }
 
-  function processQueue(): void {
-    timer = undefined
-    if (needsReopen) reconnect()
-    runReads()
-    if (queue.length > 0 && !needsReopen) runWrites()
-    if (queue.length > 0) {
-      schedule(backoff.nextDelayMs())
+  get database(): SyncDatabase {
+    return this.#database
+  }
+
+  get idle(): boolean {
+    return this.#queue.length === 0
+  }
+
+  push(work: QueuedBatch): void {
+    this.#queue.push(work)
+    this.#schedule(0)
+  }
+
+  /** Resolves when the queue is empty. */
+  drained(): Promise<void> {
+    if (this.idle) return Promise.resolve()
+    return new Promise((resolve) => this.#idleWaiters.push(resolve))
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#timer !== undefined) return
+    const run = (): void => this.#pass(() => this.#processQueue())
+    this.#timer = delayMs === 0 ? setImmediate(run) : setTimeout(run, delayMs)
+  }
+
+  #processQueue(): void {
+    this.#timer = undefined
+    if (this.#needsReopen) this.#reconnect()
+    this.#runReads()
+    if (this.#queue.length > 0 && !this.#needsReopen) this.#runWrites()
+    if (this.#queue.length > 0) {
+      this.#schedule(this.#backoff.nextDelayMs())
       return
     }
-    backoff.onIdle()
-    for (const resolve of idleWaiters.splice(0)) resolve()
+    this.#backoff.onIdle()
+    for (const resolve of this.#idleWaiters.splice(0)) resolve()
   }
 
   /** Reads at the head of the queue need no lock. */
-  function runReads(): void {
+  #runReads(): void {
     let taken = 0
-    for (const work of queue) {
-      if (needsReopen || work.batch.mode !== 'read') break
-      read(work)
+    for (const work of this.#queue) {
+      if (this.#needsReopen || work.batch.mode !== 'read') break
+      this.#read(work)
       taken++
     }
-    if (taken > 0) queue = queue.slice(taken)
+    if (taken > 0) this.#queue = this.#queue.slice(taken)
   }
 
-  function read(work: QueuedBatch): void {
+  #read(work: QueuedBatch): void {
     const many = work.batch.statements.length > 1
     try {
-      if (many) database.exec('BEGIN')
-      const result = runner.run(work.batch)
-      if (many) rollback(database)
+      if (many) this.#database.exec('BEGIN')
+      const result = this.#runner.run(work.batch)
+      if (many) rollback(this.#database)
       if (result.kind === 'failed' && result.error.code === 'busy') {
-        needsReopen = true // a statement that met a lock may stay open, and hold one itself
+        this.#needsReopen = true // a statement that met a lock may stay open, and hold one itself
       }
       settle(work, result)
     } catch (cause) {
-      if (many) rollback(database)
+      if (many) rollback(this.#database)
       work.failed(toBatchError(cause))
     }
   }
 
-  function runWrites(): void {
-    const group = nextGroup(queue)
-    if (corruption) {
-      failGroup(group, corruption)
+  #runWrites(): void {
+    const group = nextGroup(this.#queue)
+    if (this.#corruption) {
+      this.#failGroup(group, this.#corruption)
       return
     }
     try {
-      begin(group)
+      this.#begin(group)
     } catch (cause) {
       if (primaryCode(cause) === sqliteCodes.busy) {
-        waitForLock()
+        this.#waitForLock()
       } else {
         const error = toBatchError(cause)
-        recordCorruption(error)
-        failGroup(group, error)
+        this.#recordCorruption(error)
+        this.#failGroup(group, error)
       }
       return
     }
-    backoff.onAcquired()
-    queue = queue.slice(runGroup(group))
+    this.#backoff.onAcquired()
+    this.#queue = this.#queue.slice(this.#runGroup(group))
   }
 
-  function begin(group: readonly QueuedBatch[]): void {
+  #begin(group: readonly QueuedBatch[]): void {
     const full = group.some(({ batch }) => batch.mode !== 'read' && batch.durability !== 'relaxed')
     const level = full ? 'FULL' : 'NORMAL'
-    if (synchronous !== level) database.exec(`PRAGMA synchronous = ${level}`)
-    synchronous = level
-    database.exec('BEGIN IMMEDIATE')
+    if (this.#synchronous !== level) this.#database.exec(`PRAGMA synchronous = ${level}`)
+    this.#synchronous = level
+    this.#database.exec('BEGIN IMMEDIATE')
     try {
-      if (fileIdentity(path) !== identity) throw fileReplacedError(path)
-      options.afterBegin?.(database)
+      if (fileIdentity(this.#path) !== this.#identity) throw fileReplacedError(this.#path)
+      this.#options.afterBegin?.(this.#database)
     } catch (cause) {
-      rollback(database)
+      rollback(this.#database)
       throw cause
     }
   }
 
   /** @returns how many batches were settled. Those that must be retried stay in the queue. */
-  function runGroup(group: readonly QueuedBatch[]): number {
-    const isBare = savepointCommitsLeft === 0 || group.length === 1
-    if (savepointCommitsLeft > 0) savepointCommitsLeft -= 1
-    const { results, undone } = runTogether(runner, group, isBare)
-    if (undone) return undoGroup(group, undone, isBare)
+  #runGroup(group: readonly QueuedBatch[]): number {
+    const isBare = this.#savepointCommitsLeft === 0 || group.length === 1
+    if (this.#savepointCommitsLeft > 0) this.#savepointCommitsLeft -= 1
+    const { results, undone } = runTogether(this.#runner, group, isBare)
+    if (undone) return this.#undoGroup(group, undone, isBare)
     const ran = group.slice(0, results.length)
     const topics = collectTopics(ran, results)
     let addresses: readonly string[] = []
     try {
-      addresses = findPeers(options, database, topics.size > 0)
-      database.exec('COMMIT')
+      addresses = findPeers(this.#options, this.#database, topics.size > 0)
+      this.#database.exec('COMMIT')
     } catch (cause) {
-      return onCommitFailed(ran, cause)
+      return this.#onCommitFailed(ran, cause)
     }
     for (const [index, result] of results.entries()) settle(ran[index], result)
-    if (topics.size > 0) options.notify(addresses, topics)
-    options.onCommit()
+    if (topics.size > 0) this.#options.notify(addresses, topics)
+    this.#options.onCommit()
     return ran.length
   }
 
   /** No COMMIT was attempted, so nothing was applied. A single batch is settled, and a larger group runs again. */
-  function undoGroup(group: readonly QueuedBatch[], result: BatchResult, isBare: boolean): number {
-    rollback(database)
-    if (result.kind === 'failed') recordCorruption(result.error)
-    if (group.length > 1 && !corruption) {
+  #undoGroup(group: readonly QueuedBatch[], result: BatchResult, isBare: boolean): number {
+    rollback(this.#database)
+    if (result.kind === 'failed') this.#recordCorruption(result.error)
+    if (group.length > 1 && !this.#corruption) {
       if (!isBare) return retrySeparately(group)
-      savepointCommitsLeft = savepointCommits
+      this.#savepointCommitsLeft = savepointCommits
       return 0
     }
     for (const work of group) {
-      if (corruption) work.failed(corruption)
+      if (this.#corruption) work.failed(this.#corruption)
       else settle(work, result)
     }
     return group.length
   }
 
-  function onCommitFailed(group: readonly QueuedBatch[], cause: unknown): number {
-    rollback(database)
+  #onCommitFailed(group: readonly QueuedBatch[], cause: unknown): number {
+    rollback(this.#database)
     if (provesNotCommitted(cause) && group.length > 1) return retrySeparately(group)
     const error = toCommitError(cause)
     for (const work of group) work.failed(errorForBatch(work, error))
-    if (error instanceof OutcomeUnknownError) needsReopen = true
+    if (error instanceof OutcomeUnknownError) this.#needsReopen = true
     return group.length
   }
 
-  function waitForLock(): void {
-    backoff.onBusy()
+  #waitForLock(): void {
+    this.#backoff.onBusy()
     const nowMs = monotonicMs()
     const waiting: QueuedBatch[] = []
-    for (const work of queue) {
-      if (work.batch.mode === 'read' && !needsReopen) read(work)
+    for (const work of this.#queue) {
+      if (work.batch.mode === 'read' && !this.#needsReopen) this.#read(work)
       else if (mayWait(work, nowMs)) waiting.push(work)
-      else work.failed(storeBusyError(path, work.busyMs))
+      else work.failed(storeBusyError(this.#path, work.busyMs))
     }
-    queue = waiting
+    this.#queue = waiting
   }
 
-  function failGroup(group: readonly QueuedBatch[], error: Error): void {
+  #failGroup(group: readonly QueuedBatch[], error: Error): void {
     for (const work of group) {
-      if (work.batch.mode === 'read' && !needsReopen) read(work)
+      if (work.batch.mode === 'read' && !this.#needsReopen) this.#read(work)
       else work.failed(error)
     }
-    queue = queue.slice(group.length)
+    this.#queue = this.#queue.slice(group.length)
   }
 
-  function recordCorruption(error: Error): void {
-    if (error instanceof CorruptDataError) corruption ??= error
+  #recordCorruption(error: Error): void {
+    if (error instanceof CorruptDataError) this.#corruption ??= error
   }
 
   /** If the file cannot be reopened, all queued batches fail. */
-  function reconnect(): void {
+  #reconnect(): void {
     try {
-      database.close()
-      database = options.reopen()
-      runner = batchRunner(database)
-      synchronous = ''
-      needsReopen = false
+      this.#database.close()
+      this.#database = this.#options.reopen()
+      this.#runner = batchRunner(this.#database)
+      this.#synchronous = ''
+      this.#needsReopen = false
     } catch (cause) {
-      for (const work of queue) {
-        work.failed(new UnavailableError(`"${path}" cannot be opened again`, { cause }))
+      for (const work of this.#queue) {
+        work.failed(new UnavailableError(`"${this.#path}" cannot be opened again`, { cause }))
       }
-      queue = []
+      this.#queue = []
     }
-  }
-
-  return {
-    get database() {
-      return database
-    },
-    get idle() {
-      return queue.length === 0
-    },
-    push(work) {
-      queue.push(work)
-      schedule(0)
-    },
-    drained() {
-      return new Promise((resolve) => (queue.length ? idleWaiters.push(resolve) : resolve()))
-    },
   }
 }
 

@@ -6,10 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import {
-  type GroupCommit,
-  groupCommit,
-} from '../../../../../src/core/runtime/nodejs/sqlite/group-commit.ts'
+import { GroupCommit } from '../../../../../src/core/runtime/nodejs/sqlite/group-commit.ts'
 import { loadSqlite } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
 import type { SqlOutcome } from '../../../../../src/core/runtime/sql.ts'
 import { SqliteFailure, type SyncDatabase } from '../../../../../src/core/runtime/sqlite/sqlite.ts'
@@ -53,7 +50,7 @@ beforeEach(() => {
   opened = 0
   commits = 0
   hinted = []
-  queue = groupCommit({
+  queue = new GroupCommit({
     path: join(folder, 'a.db'),
     database: open(),
     reopen: open,

@@ -32,164 +32,183 @@ export interface PeerLinkOptions {
   isWanted(): boolean
 }
 
-export interface PeerLink {
-  send(message: Message): void
-  /** Dials without a message, so that members pin each other's disk ids early. */
-  connect(): void
-  /** Shortens the backoff, because the peer has just connected to this member. */
-  redialSoon(): void
-  /** Call this periodically. It sends a ping, or closes the connection if the last one got no pong. */
-  checkLiveness(): void
-  readonly up: boolean
-  close(): void
-}
-
 /** One frame of messages, at most; one larger message goes alone. */
 const frameBytesTarget = 1_048_576
 const redialMsMin = 20
 
-export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
-  const { peer, self, restMsMax } = options
-  const ending = new AbortController()
-  let state: 'idle' | 'dialling' | 'up' | 'resting' | 'closed' = 'idle'
-  let current: Channel | undefined
-  let queue: Message[] = []
-  let queuedBytes = 0
-  let scheduled = false
-  let blocked = false
-  let attempts = 0
-  let pinged = false
-  let addressIndex = 0
-  let redialTimer: Timer | undefined
+export class PeerLink {
+  readonly #runtime: Runtime
+  readonly #options: PeerLinkOptions
+  readonly #peer: string
+  readonly #ending = new AbortController()
+  #state: 'idle' | 'dialling' | 'up' | 'resting' | 'closed' = 'idle'
+  #current: Channel | undefined
+  #queue: Message[] = []
+  #queuedBytes = 0
+  #scheduled = false
+  #blocked = false
+  #attempts = 0
+  #pinged = false
+  #addressIndex = 0
+  #redialTimer: Timer | undefined
 
-  function drop(error: Error): void {
-    queue = []
-    queuedBytes = 0
-    options.unreachable(error)
+  constructor(runtime: Runtime, options: PeerLinkOptions) {
+    this.#runtime = runtime
+    this.#options = options
+    this.#peer = options.peer
   }
 
-  function start(): void {
-    state = 'dialling'
-    runtime.tasks.spawn('raft-dial', async () => {
+  /** Dials without a message, so that members pin each other's disk ids early. */
+  connect(): void {
+    if (this.#state === 'idle') this.#start()
+  }
+
+  /**
+   * Shortens the backoff, because the peer has just connected to this member. A minimum delay keeps two members with failing
+   * connections from redialing in a tight loop.
+   */
+  redialSoon(): void {
+    if (this.#state !== 'up') this.#addressIndex = 0
+    if (this.#state !== 'resting') return
+    this.#redialTimer?.cancel()
+    this.#redialTimer = this.#runtime.timers.schedule(redialMsMin, () => {
+      if (this.#state === 'resting') this.#start()
+    })
+  }
+
+  get up(): boolean {
+    return this.#state === 'up'
+  }
+
+  send(message: Message): void {
+    if (this.#state === 'closed' || this.#state === 'resting') return
+    this.#queue.push(message)
+    this.#queuedBytes += estimateSize(message)
+    if (this.#queuedBytes > this.#options.queueBytesMax) {
+      this.#drop(new PeerError('busy', `too much waits for "${this.#peer}"`))
+      return
+    }
+    if (this.#state === 'idle') {
+      this.#start()
+      return
+    }
+    if (this.#state !== 'up' || this.#scheduled || this.#blocked) return
+    this.#scheduled = true
+    queueMicrotask(() => this.#flush())
+  }
+
+  /** Call this periodically. It sends a ping, or closes the connection if the last one got no pong. */
+  checkLiveness(): void {
+    if (this.#current === undefined || this.#blocked) return
+    if (this.#pinged) {
+      this.#current.close(new PeerError('silent', `"${this.#peer}" is silent`))
+      return
+    }
+    this.#pinged = true
+    this.#current.send(frameKinds.ping, encodeNumber(0))
+  }
+
+  close(): void {
+    if (this.#state === 'closed') return
+    // The last messages may transfer leadership, so they are still sent.
+    this.#flush()
+    this.#state = 'closed'
+    this.#redialTimer?.cancel()
+    this.#ending.abort()
+    this.#current?.end()
+    this.#current = undefined
+    this.#queue = []
+  }
+
+  #drop(error: Error): void {
+    this.#queue = []
+    this.#queuedBytes = 0
+    this.#options.unreachable(error)
+  }
+
+  #start(): void {
+    this.#state = 'dialling'
+    this.#runtime.tasks.spawn('raft-dial', async () => {
       try {
-        const addresses = options.addresses()
-        const target = addresses[addressIndex++ % Math.max(1, addresses.length)]
-        if (target === undefined) throw new PeerError('silent', `no address of "${peer}" is known`)
+        const addresses = this.#options.addresses()
+        const target = addresses[this.#addressIndex++ % Math.max(1, addresses.length)]
+        if (target === undefined)
+          throw new PeerError('silent', `no address of "${this.#peer}" is known`)
         const purpose = 'log'
-        const signal = ending.signal
-        const call = { peer, target, address: options.address(), purpose, signal } as const
-        onConnected(await dial(runtime, self, call), target)
+        const signal = this.#ending.signal
+        const call = {
+          peer: this.#peer,
+          target,
+          address: this.#options.address(),
+          purpose,
+          signal,
+        } as const
+        this.#onConnected(await dial(this.#runtime, this.#options.self, call), target)
       } catch (error) {
-        onDisconnected(asError(error))
+        this.#onDisconnected(asError(error))
       }
     })
   }
 
-  function onConnected(channel: Channel, target: string): void {
-    state = 'up'
-    addressIndex = 0
-    current = channel
-    pinged = false
-    blocked = false
+  #onConnected(channel: Channel, target: string): void {
+    this.#state = 'up'
+    this.#addressIndex = 0
+    this.#current = channel
+    this.#pinged = false
+    this.#blocked = false
     channel.listen({
-      frame(kind) {
+      frame: (kind) => {
         if (kind !== frameKinds.pong) throw new PeerError('malformed', `frame of kind ${kind}`)
-        pinged = false
+        this.#pinged = false
         // Only a pong resets the backoff, because a connection may open and fail immediately.
-        attempts = 0
+        this.#attempts = 0
       },
-      closed: (error) => onDisconnected(error ?? new PeerError('silent', `"${peer}" hung up`)),
+      closed: (error) =>
+        this.#onDisconnected(error ?? new PeerError('silent', `"${this.#peer}" hung up`)),
     })
-    options.connected(target)
-    flush()
+    this.#options.connected(target)
+    this.#flush()
   }
 
-  function onDisconnected(error: Error): void {
-    if (state === 'closed') return
-    current = undefined
-    attempts += 1
-    state = 'resting'
-    const backoff = { baseMs: 2 * redialMsMin, capMs: restMsMax, jitter: 'equal' } as const
-    const delayMs = backoffMs(backoff, runtime.random, 'raft-redial', attempts)
-    redialTimer = runtime.timers.schedule(delayMs, () => {
-      if (state !== 'resting') return
-      if (options.isWanted()) start()
-      else state = 'idle'
+  #onDisconnected(error: Error): void {
+    if (this.#state === 'closed') return
+    this.#current = undefined
+    this.#attempts += 1
+    this.#state = 'resting'
+    const backoff = {
+      baseMs: 2 * redialMsMin,
+      capMs: this.#options.restMsMax,
+      jitter: 'equal',
+    } as const
+    const delayMs = backoffMs(backoff, this.#runtime.random, 'raft-redial', this.#attempts)
+    this.#redialTimer = this.#runtime.timers.schedule(delayMs, () => {
+      if (this.#state !== 'resting') return
+      if (this.#options.isWanted()) this.#start()
+      else this.#state = 'idle'
     })
-    drop(error)
+    this.#drop(error)
   }
 
-  /** A minimum delay keeps two members with failing connections from redialing in a tight loop. */
-  function redialSoon(): void {
-    if (state !== 'up') addressIndex = 0
-    if (state !== 'resting') return
-    redialTimer?.cancel()
-    redialTimer = runtime.timers.schedule(redialMsMin, () => {
-      if (state === 'resting') start()
-    })
-  }
-
-  function flush(): void {
-    scheduled = false
-    while (current !== undefined && queue.length > 0 && !blocked) {
+  #flush(): void {
+    this.#scheduled = false
+    while (this.#current !== undefined && this.#queue.length > 0 && !this.#blocked) {
       let bytes = 0
       let count = 0
-      for (const message of queue) {
+      for (const message of this.#queue) {
         bytes += estimateSize(message)
         if (count > 0 && bytes > frameBytesTarget) break
         count += 1
       }
-      const batch = queue.splice(0, count)
-      queuedBytes = queue.reduce((sum, message) => sum + estimateSize(message), 0)
-      if (current.send(frameKinds.messages, encodeMessages(batch))) continue
-      const waiting = current
-      blocked = true
+      const batch = this.#queue.splice(0, count)
+      this.#queuedBytes = this.#queue.reduce((sum, message) => sum + estimateSize(message), 0)
+      if (this.#current.send(frameKinds.messages, encodeMessages(batch))) continue
+      const waiting = this.#current
+      this.#blocked = true
       void waiting.drained().then(() => {
-        if (current !== waiting) return
-        blocked = false
-        flush()
+        if (this.#current !== waiting) return
+        this.#blocked = false
+        this.#flush()
       })
     }
-  }
-
-  function connect(): void {
-    if (state === 'idle') start()
-  }
-
-  return {
-    connect,
-    redialSoon,
-    get up() {
-      return state === 'up'
-    },
-    send(message) {
-      if (state === 'closed' || state === 'resting') return
-      queue.push(message)
-      queuedBytes += estimateSize(message)
-      if (queuedBytes > options.queueBytesMax) {
-        return drop(new PeerError('busy', `too much waits for "${peer}"`))
-      }
-      if (state === 'idle') return start()
-      if (state !== 'up' || scheduled || blocked) return
-      scheduled = true
-      queueMicrotask(flush)
-    },
-    checkLiveness() {
-      if (current === undefined || blocked) return
-      if (pinged) return current.close(new PeerError('silent', `"${peer}" is silent`))
-      pinged = true
-      current.send(frameKinds.ping, encodeNumber(0))
-    },
-    close() {
-      if (state === 'closed') return
-      // The last messages may transfer leadership, so they are still sent.
-      flush()
-      state = 'closed'
-      redialTimer?.cancel()
-      ending.abort()
-      current?.end()
-      current = undefined
-      queue = []
-    },
   }
 }

@@ -10,7 +10,7 @@ import type { Configuration, MemberId } from '../../../raft/log/entry.ts'
 import type { Message } from '../../../raft/message.ts'
 import type { Channel } from './channel.ts'
 import type { KnownAddresses } from './known-addresses.ts'
-import { type PeerLink, peerLink } from './peer-connection.ts'
+import { PeerLink } from './peer-connection.ts'
 import { PeerError } from './peer-error.ts'
 import { dial, type LocalPeer } from './peer-handshake.ts'
 import { listenForPeers } from './peer-listener.ts'
@@ -119,7 +119,7 @@ export async function createTransport(
       { task, fields: { id: self.id, peer } },
     )
     let lostMs: number | undefined
-    const created = peerLink(runtime, {
+    const created = new PeerLink(runtime, {
       peer,
       self,
       addresses: () => addressesOf(peer),

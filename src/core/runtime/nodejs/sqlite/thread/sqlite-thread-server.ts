@@ -6,7 +6,7 @@ import { errorMessage } from '../../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../../errors/errors.ts'
 import type { SqlOutcome, SqlStatement } from '../../../sql.ts'
 import { createCallGuard, guardDatabase } from '../../thread-shutdown.ts'
-import { type GroupCommit, groupCommit } from '../group-commit.ts'
+import { GroupCommit } from '../group-commit.ts'
 import { notificationPeers } from '../notification-peers.ts'
 import { notificationSockets, removeStaleAddress } from '../notification-sockets.ts'
 import { hasWalResetBug, loadSqlite, sqliteRemedy } from '../sqlite-library.ts'
@@ -103,7 +103,7 @@ export function sqliteThreadServer(
       const reason = `SQLite ${library.version} is safe in one process only: ${sqliteRemedy}`
       reply({ kind: 'noted', event: 'sqlSharingOff', reason })
     }
-    queue = groupCommit({
+    queue = new GroupCommit({
       path,
       database,
       pass,
