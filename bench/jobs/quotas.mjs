@@ -53,7 +53,7 @@ async function measureBacklog(count, groups) {
   let started = 0
   const worker = jobs.consume(() => void started++, { concurrency })
   await node.start()
-  await setTimeout(1_500) // the burst, and the first look at each group
+  await setTimeout(3_000) // the burst, and the first look at each group
   const before = { ...calls, started, atMs: performance.now(), usage: process.cpuUsage() }
   await setTimeout(5_000)
   const seconds = (performance.now() - before.atMs) / 1_000
@@ -73,38 +73,55 @@ async function measureBacklog(count, groups) {
   return row
 }
 
-async function jobsPerSecond(quotas) {
-  const count = 5_000
-  const jobs = await defineWithBacklog(count, 1, quotas)
+async function drain({ handlerMs, groups }, quotas) {
+  const count = handlerMs === 0 ? 2_500 : 640
+  const jobs = await defineWithBacklog(count, groups, quotas)
   let left = count
   let worker
   const drained = new Promise((resolve) => {
-    worker = jobs.consume(() => void (--left === 0 && resolve()), { concurrency })
+    const finish = () => void (--left === 0 && resolve())
+    const handler = handlerMs === 0 ? finish : () => setTimeout(handlerMs).then(finish)
+    worker = jobs.consume(handler, { concurrency })
   })
   const startedMs = performance.now()
+  const usage = process.cpuUsage()
+  const callsBefore = calls.exchanges + calls.takes
   await node.start()
   await drained
-  const rate = count / ((performance.now() - startedMs) / 1_000)
+  const { user, system } = process.cpuUsage(usage)
+  const perSecond = count / ((performance.now() - startedMs) / 1_000)
+  const storeCalls = (1_000 * (calls.exchanges + calls.takes - callsBefore)) / count
   await worker.stop()
-  return rate
+  return { perSecond, cpuUs: (user + system) / count, storeCalls }
 }
 
-/** The first of the alternating rounds warms up. */
-async function measureUnbound() {
+/** The first two of the alternating rounds warm up. */
+async function measureUnbound(load) {
   const rate = tokenBucket({ count: 1_000_000, everyMs: 1_000 })
-  const api = limiter(node, 'ample', { rate, outage: 'refuse' })
-  const rounds = []
-  for (let round = 0; round < 10; round += 1)
-    rounds.push({ plain: await jobsPerSecond(), quota: await jobsPerSecond(() => [[api, 'key']]) })
-  rounds.shift()
+  const api = limiter(node, `ample-${nameCount}`, { rate, outage: 'refuse' })
+  const all = []
+  for (let round = 0; round < 7; round += 1)
+    all.push({ plain: await drain(load), quota: await drain(load, () => [[api, 'key']]) })
+  const rounds = all.slice(2)
+  const both = (key) =>
+    ['plain', 'quota'].map((side) => Math.round(median(rounds.map((round) => round[side][key]))))
+  const ratios = rounds.map(({ plain, quota }) => quota.perSecond / plain.perSecond)
   return {
-    'jobs/s without a quota': Math.round(median(rounds.map(({ plain }) => plain))),
-    'with one': Math.round(median(rounds.map(({ quota }) => quota))),
-    'median ratio': +median(rounds.map(({ plain, quota }) => quota / plain)).toFixed(2),
+    ...load,
+    'jobs/s without and with a quota': both('perSecond').join(', '),
+    'median ratio': +median(ratios).toFixed(2),
+    'store calls for 1,000 jobs': both('storeCalls').join(', '),
+    'CPU µs a job': both('cpuUs').join(', '),
   }
 }
 
-if (only !== 'backlog') console.table([await measureUnbound()])
+if (only !== 'backlog') {
+  console.table([
+    await measureUnbound({ handlerMs: 0, groups: 1 }),
+    await measureUnbound({ handlerMs: 0, groups: 100 }),
+    await measureUnbound({ handlerMs: 10, groups: 1 }),
+  ])
+}
 if (only !== 'unbound') {
   console.table([
     await measureBacklog(2_000, 1),

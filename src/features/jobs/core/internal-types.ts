@@ -267,8 +267,8 @@ export interface WorkerOptions {
    * `behind`. If this throws, the worker reports the error and releases the job with a delay.
    */
   work(claim: Claim, failure?: Failure): Promise<void>
-  /** What the job must take before `work`. It never rejects. */
-  readonly quotasOf?: ((claim: Claim) => Promise<JobQuotas>) | undefined
+  /** What the job must take before `work`. It never fails. */
+  readonly quotasOf?: ((claim: Claim) => JobQuotas | Promise<JobQuotas>) | undefined
   /** The last attempt counts only once the worker has confirmed that it starts. */
   readonly attemptsMax?: number | undefined
   /** Replaces `attemptsMax` for the child of a workflow. */

@@ -16,26 +16,36 @@ import { readInput } from './context.ts'
 const noGroup = '(no group)'
 const noQuotas: JobQuotas = { limits: [] }
 
-/** Never rejects. */
-export async function readQuotas(config: ConsumerConfig, claim: Claim): Promise<JobQuotas> {
+/** Never throws or rejects. It returns a promise only for an asynchronous schema or upgrade. */
+export function readQuotas(config: ConsumerConfig, claim: Claim): JobQuotas | Promise<JobQuotas> {
   const { client, definition } = config
   const { job, attemptsMax = config.attemptsMax } = claim
-  const decoded = readInput(config, claim)
-  // The attempt skips or fails such a job, without calling the handler.
-  if (!('input' in decoded) || job.attempt > attemptsMax) return noQuotas
-  let payload: unknown
   try {
-    const parsed = parseMaybeAsync(definition.schema, decoded.input, `input of ${client.subject}`)
-    payload = parsed instanceof Promise ? await parsed : parsed
+    const decoded = readInput(config, claim)
+    // The attempt skips or fails such a job, without calling the handler.
+    if (!('input' in decoded) || job.attempt > attemptsMax) return noQuotas
+    const { schema } = definition
+    const parsed = schema
+      ? parseMaybeAsync(schema, decoded.input, `input of ${client.subject}`)
+      : decoded.input
+    if (!(parsed instanceof Promise)) return quotasOfPayload(config, claim, parsed)
+    return parsed.then((payload) => quotasOfPayload(config, claim, payload), failToParse)
   } catch (error) {
-    // The attempt must not parse the input again: after a transient failure it would run without its quotas.
-    const finalOutcome = outcomeOf(error) === 'invalid' ? 'invalid' : undefined
-    return { limits: [], failure: { error, finalOutcome } }
+    return failToParse(error)
   }
+}
+
+/** The attempt must not parse the input again: after a transient failure it would run without its quotas. */
+function failToParse(error: unknown): JobQuotas {
+  const finalOutcome = outcomeOf(error) === 'invalid' ? 'invalid' : undefined
+  return { limits: [], failure: { error, finalOutcome } }
+}
+
+function quotasOfPayload(config: ConsumerConfig, claim: Claim, payload: unknown): JobQuotas {
   try {
     return { limits: callQuotas(config, claim, payload) }
   } catch (cause) {
-    const message = `quotas of ${client.subject} cannot be applied to "${job.id}": ${errorMessage(cause)}`
+    const message = `quotas of ${config.client.subject} cannot be applied to "${claim.job.id}": ${errorMessage(cause)}`
     const error = new InvalidArgumentError(message, { cause })
     return { limits: [], failure: { error, finalOutcome: 'invalid' } }
   }

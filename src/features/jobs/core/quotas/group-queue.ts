@@ -112,14 +112,12 @@ export class GroupQueue implements Waiter {
     return turn
   }
 
-  /** Resolves when the turn's state is no longer `queued`. */
-  decide(turn: Turn, limits: readonly Limit[]): Promise<void> {
+  /** @param onDecided is called when the turn's state is no longer `queued`, in the order of the group. */
+  decide(turn: Turn, limits: readonly Limit[], onDecided: () => void): void {
     turn.limits = limits
-    if (turn.state !== 'queued') return Promise.resolve()
-    return new Promise((resolve) => {
-      turn.onDecided = resolve
-      this.#decideSoon()
-    })
+    turn.onDecided = onDecided
+    if (turn.state === 'queued') this.#decideSoon()
+    else onDecided()
   }
 
   /** Call this once for each turn, when its job starts or has been released. */

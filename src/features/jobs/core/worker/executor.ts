@@ -8,8 +8,11 @@
 import { errorFields } from '../../../../core/errors/describe-error.ts'
 import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import { isRefusedValue } from '../../../../core/primitives/calls/batcher.ts'
-import { getHandlerScheduler } from '../../../../core/runtime/lifecycle/handler-scheduler.ts'
-import type { Failure, JobClient, WorkerOptions } from '../internal-types.ts'
+import {
+  getHandlerScheduler,
+  type HandlerScheduler,
+} from '../../../../core/runtime/lifecycle/handler-scheduler.ts'
+import type { Failure, JobClient, JobQuotas, WorkerOptions } from '../internal-types.ts'
 import type { QuotaAdmission } from '../quotas/admission.ts'
 import type { Turn } from '../quotas/group-queue.ts'
 import { type Isolation, tryIsolate } from './crash-isolation.ts'
@@ -54,6 +57,7 @@ export class JobExecutor {
   readonly #options: WorkerOptions
   readonly #context: ExecutorContext
   readonly #holder: LeaseHolder
+  readonly #schedule: HandlerScheduler
   /** Maps each leased job to the function that makes the status poller resume polling it. */
   readonly #leased = new Map<LeasedJob, () => void>()
   readonly #usingSlot = new Set<LeasedJob>()
@@ -68,6 +72,7 @@ export class JobExecutor {
     this.#client = client
     this.#options = options
     this.#context = context
+    this.#schedule = getHandlerScheduler(node.runtime)
     this.heartbeats = new Heartbeats(client, {
       ...context,
       ttlMs: options.ttlMs,
@@ -112,8 +117,11 @@ export class JobExecutor {
     this.heartbeats.add(leased, sentAtMs)
     this.startingCount += 1
     const start = { leased, isUncounted, turn: this.#context.quotas?.enqueue(leased) }
+    const run = (): void => void this.#run(start)
     if (start.turn === undefined) poller.publish(leased.job)
-    getHandlerScheduler(this.#client.options.node.runtime)(() => void this.#run(start))
+    // An earlier crash is recorded before the quotas are asked, because a release would overwrite its trace.
+    if (start.turn === undefined || this.#mayHaveRun(leased)) this.#schedule(run)
+    else this.#decide(start, start.turn, run)
   }
 
   drain(): void {
@@ -153,10 +161,8 @@ export class JobExecutor {
     let isolation: Isolation | undefined
     let delayMs = 0
     try {
-      const canStartAtOnce =
-        start.turn === undefined && !this.#mayHaveRun(leased) && !this.#mustStoreAttempt(start)
       try {
-        isolation = canStartAtOnce ? notIsolated : await this.#prepareAttempt(start)
+        isolation = this.#canStartAtOnce(start) ? notIsolated : await this.#prepareAttempt(start)
       } finally {
         start.turn?.queue.remove(start.turn)
         if (--this.startingCount === 0) this.#context.onChange()
@@ -165,7 +171,10 @@ export class JobExecutor {
         isolation?.end()
         isolation = undefined
       }
-      if (isolation !== undefined) await this.#options.work(leased, start.failure)
+      if (isolation !== undefined) {
+        if (start.turn !== undefined) this.#client.internals.poller.publish(leased.job)
+        await this.#options.work(leased, start.failure)
+      }
     } catch (error) {
       if (leased.stopReason === undefined) {
         delayMs = retryAfterErrorMs
@@ -179,6 +188,13 @@ export class JobExecutor {
     if (leased.hasLeaseEnded) this.#freeSlotAndPermit(leased)
     else release(leased, delayMs, leased.job.attempt - (isolation === undefined ? 1 : 0))
     this.#context.onChange()
+  }
+
+  #canStartAtOnce(start: Start): boolean {
+    const { leased, turn } = start
+    if (this.#mayHaveRun(leased) || this.#mustStoreAttempt(start)) return false
+    if (turn === undefined) return true
+    return turn.state === 'admitted' && !this.#attemptWrites.has(leased.job.group)
   }
 
   /** With `crashesMax` a crash costs no attempt, and shows only as a journal entry. */
@@ -216,52 +232,66 @@ export class JobExecutor {
     if (!mustStore && start.turn === undefined) return isolation
     let isReady = false
     try {
-      // Other jobs that may have caused a crash were just released. Their releases are stored with the attempt count, so they
-      // lose no attempt if this job crashes again.
-      if (start.turn === undefined) await leased.write({ attempt: leased.job.attempt })
+      if (start.turn === undefined) await this.#storeAttempt(leased)
       else if (!(await this.#admit(start, start.turn, mustStore))) return undefined
       isReady = true
+      return isolation
     } finally {
       if (!isReady) isolation.end()
     }
-    await new Promise<void>(getHandlerScheduler(runtime))
-    return isolation
+  }
+
+  /**
+   * Other jobs that may have caused a crash were just released. Their releases are stored with this write, so they lose no
+   * attempt if this job crashes again.
+   */
+  async #storeAttempt(leased: LeasedJob): Promise<void> {
+    await leased.write({ attempt: leased.job.attempt })
+    await new Promise<void>(this.#schedule)
   }
 
   /** Takes the quotas, and only then stores the attempt count. @returns whether the job may start. */
   async #admit(start: Start, turn: Turn, mustStore: boolean): Promise<boolean> {
     const { leased } = start
-    const { group, attempt } = leased.job
+    const { group } = leased.job
     const { clock } = this.#client.options.node.runtime
-    if (!(await this.#takeQuotas(start, turn))) return false
-    const admittedAtMs = clock.monotonicMs()
+    if (!(await this.#awaitDecision(start, turn))) return false
     const earlierWrite = this.#attemptWrites.get(group)
+    if (!mustStore && earlierWrite === undefined) return true
+    const admittedAtMs = clock.monotonicMs()
     if (mustStore) {
-      const write = leased.write({ attempt })
+      const write = this.#storeAttempt(leased)
       this.#attemptWrites.set(group, write)
       try {
         await write
       } finally {
         if (this.#attemptWrites.get(group) === write) this.#attemptWrites.delete(group)
       }
-    } else if (earlierWrite !== undefined) await Promise.allSettled([earlierWrite])
-    if (clock.monotonicMs() - admittedAtMs > admissionValidMs) {
-      start.turn = (this.#context.quotas as QuotaAdmission).enqueue(leased)
-      if (!(await this.#takeQuotas(start, start.turn))) return false
+    } else {
+      await Promise.allSettled([earlierWrite])
+      await new Promise<void>(this.#schedule)
     }
-    this.#client.internals.poller.publish(leased.job)
-    return true
+    if (clock.monotonicMs() - admittedAtMs <= admissionValidMs) return true
+    start.turn = (this.#context.quotas as QuotaAdmission).enqueue(leased)
+    return this.#awaitDecision(start, start.turn)
   }
 
-  /** Releases the job if it is over a quota. @returns whether it may start. */
-  async #takeQuotas(start: Start, turn: Turn): Promise<boolean> {
-    if (turn.state === 'queued') {
-      const quotas = await this.#options.quotasOf?.(start.leased)
-      start.failure = quotas?.failure
-      await turn.queue.decide(turn, quotas?.limits ?? [])
-    }
+  /** Releases the job if it is over a quota. @returns whether it is admitted. */
+  async #awaitDecision(start: Start, turn: Turn): Promise<boolean> {
+    if (turn.state === 'queued') await new Promise<void>((next) => this.#decide(start, turn, next))
     if (turn.state === 'refused') await start.leased.defer()
     return turn.state === 'admitted'
+  }
+
+  /** Reads the job's quotas, and schedules `next` once its turn is decided. Promises would cost an ample quota much of its rate. */
+  #decide(start: Start, turn: Turn, next: () => void): void {
+    const decide = (quotas: JobQuotas | undefined): void => {
+      start.failure = quotas?.failure
+      turn.queue.decide(turn, quotas?.limits ?? [], () => this.#schedule(next))
+    }
+    const quotas = turn.state === 'queued' ? this.#options.quotasOf?.(start.leased) : undefined
+    if (quotas instanceof Promise) void quotas.then(decide)
+    else decide(quotas)
   }
 
   #onLeaseEnded(leased: LeasedJob): void {
