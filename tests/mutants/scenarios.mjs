@@ -71,6 +71,10 @@ export const scenarios = {
   cluster: scenario('tests/drivers/cluster/cluster.sim.test.ts', 'all checkers are content'),
   workflow: scenario('tests/features/jobs/workflow/workflow.sim.test.ts', 'end correctly'),
   exclusive: scenario('tests/features/jobs/workflow/workflow.sim.test.ts', 'take turns with a key'),
+  exclusiveCrashes: test(
+    'tests/features/jobs/guarantees/workflows/exclusive.sim.test.ts',
+    'a crash after any write',
+  ),
   jobGuarantees: test('tests/features/jobs/guarantees', ''),
   saga: scenario('tests/features/transactions/saga/saga.sim.test.ts', 'money is conserved'),
   idempotency: scenario(

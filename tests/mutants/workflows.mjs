@@ -100,11 +100,14 @@ export const workflows = [
     'for (const waiter of [...this.waiters.values()].reverse()) {',
     'runs enter out of order',
   ),
-  mutant(
-    'answer-is-not-repeated',
-    'exclusive/arbiter',
-    'const queue = await this.#load(claim.job.id)',
-    'const queue = await this.#load(claim.job.id)\n    queue.unanswered.clear()',
-    'after a crash a run never learns that it has the key',
-  ),
+  {
+    ...mutant(
+      'answer-is-not-repeated',
+      'exclusive/arbiter',
+      'const queue = await this.#load(claim.job.id)',
+      'const queue = await this.#load(claim.job.id)\n    queue.unanswered.clear()',
+      'after a crash a run never learns that it has the key',
+    ),
+    scenario: 'exclusiveCrashes',
+  },
 ]

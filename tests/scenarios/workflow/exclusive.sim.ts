@@ -83,8 +83,10 @@ function defineTurns(node: HoldfastNode, room: Room, concurrency: number): Workf
       room.left.add(flow.id)
       onEdge()
     }
+    // It takes longer than a handover.
+    const compensate = () => sleep(node.runtime.timers, 200).then(leave)
     async function work(): Promise<unknown> {
-      await flow.step('enter', () => room.enter(flow.id, key), { compensate: leave })
+      await flow.step('enter', () => room.enter(flow.id, key), { compensate })
       await flow.sleep('stay', kind === 'cancelled' || kind === 'forced' ? 3_600_000 : 150)
       if (kind === 'refused') return refuse('sold out')
       await flow.step('leave', leave)
