@@ -41,15 +41,14 @@ import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { postgresJobAdmin, type Query } from './admin.ts'
 import { createJobCounter } from './counts/counts.ts'
+import { encodeJobs, parseAddResults } from './encoding.ts'
 import {
-  buildExchangeCall,
-  encodeJobs,
+  ExchangeCall,
   type PostgresExchangeResult,
-  parseAddResults,
   parseAppendResult,
   type ScopeOf,
   toAppendValues,
-} from './encoding.ts'
+} from './exchange-call.ts'
 import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './notifier.ts'
 import { postgresJobSchema } from './schema.ts'
 import { APPEND, extendPauseSql, nowMs, pausedUntil, toJobScope, typedJobColumns } from './sql.ts'
@@ -244,7 +243,7 @@ export function postgresJobs(
       const appended = appendValues && (await query(APPEND, appendValues))[0]?.result
       if (appended != null) return [parseAppendResult(appended)]
       const results = await exchangeUnlessPaused(requests, getScope, async (allowed, checked) => {
-        const call = buildExchangeCall(getScope, allowed, waitsForLocks, beginScan)
+        const call = new ExchangeCall(getScope, allowed, waitsForLocks, beginScan)
         const pauseKeys = checked.length === 0 ? null : checked.map((scope) => `pause:${scope}`)
         const target = isHeartbeat ? connection.urgent : connection
         const [row] = await byteLimits.use(

@@ -1,5 +1,5 @@
 -- Jobs and workflows. One call serves many job names, and the common cases use one statement for all of them, so an
--- extra name costs a few index lookups. `../jobs/encoding.ts` has the formats of arguments and results. Times are
+-- extra name costs a few index lookups. `../jobs/exchange-call.ts` has the formats of arguments and results. Times are
 -- milliseconds since 1970.
 --
 -- A `scope` is the namespace and job name, and no scope is a prefix of another. It ends with `:`, so the same text

@@ -4,6 +4,8 @@
 import type {
   Exchange,
   ExchangeResult,
+  JobMove,
+  JobSuccessor,
   JobWrite,
   SurveyResult,
   WriteResult,
@@ -12,11 +14,12 @@ import type { AddResult, NewJob } from '../../../core/ports/jobs/job-store.ts'
 import {
   type JobState,
   type JobTags,
+  type JournalEntry,
   neverMs,
   type StoredJob,
   type StoredStatus,
 } from '../../../core/ports/jobs/stored-job.ts'
-import { allowedStateList, repeatKeyOf, successorOf } from '../../shared/jobs/write-rules.ts'
+import { allowedStateList, keepsLaterEntries, repeatKeyOf } from '../../shared/jobs/write-rules.ts'
 import { isPlainCompletion, isPlainJob } from './plain-jobs.ts'
 
 /**
@@ -44,35 +47,39 @@ export function encodeAddRequest(
   jobs: readonly NewJob[],
   addArgument: AddArgument,
 ): unknown {
-  if (jobs.every(isPlainJob)) {
-    let lastIndex = 0
-    for (const { input, meta } of jobs) {
-      addArgument(input)
-      lastIndex = addArgument(meta)
-    }
-    return [channel, jobs.map(({ id }) => id), lastIndex - 2 * jobs.length + 1]
+  if (!jobs.every(isPlainJob)) return [channel, jobs.map((job) => encodeJob(job, addArgument))]
+
+  // The script finds the input and meta of each plain job by counting from the first.
+  let firstIndex = 0
+  for (const { input, meta } of jobs) {
+    const index = addArgument(input)
+    firstIndex ||= index
+    addArgument(meta)
   }
-  const tuples = jobs.map((job) => {
-    const { debounce, entry, tags, dueAtMs, unique } = job
-    const index = addArgument(job.input)
-    addArgument(job.meta)
-    if (entry !== undefined) addArgument(entry.value)
-    const tuple = [
-      job.id,
-      job.group,
-      job.priority,
-      job.delayMs,
-      job.hasParent,
-      debounce?.key ?? '',
-      debounce?.delayMaxMs ?? 0,
-      entry !== undefined,
-      entry?.key ?? '',
-      index,
-    ]
-    if (tags === undefined && dueAtMs === undefined && unique === undefined) return tuple
-    return [...tuple, tags ?? false, dueAtMs ?? false, unique?.key ?? false, unique?.until ?? false]
-  })
-  return [channel, tuples]
+  return [channel, jobs.map(({ id }) => id), firstIndex]
+}
+
+/** A tuple, because cjson decodes it faster than an object. The meta and the entry follow the input in ARGV. */
+function encodeJob(job: NewJob, addArgument: AddArgument): unknown[] {
+  const { debounce, entry, tags, dueAtMs, unique } = job
+  const inputIndex = addArgument(job.input)
+  addArgument(job.meta)
+  if (entry !== undefined) addArgument(entry.value)
+  const tuple = [
+    job.id,
+    job.group,
+    job.priority,
+    job.delayMs,
+    job.hasParent,
+    debounce?.key ?? '',
+    debounce?.delayMaxMs ?? 0,
+    entry !== undefined,
+    entry?.key ?? '',
+    inputIndex,
+  ]
+  if (tags === undefined && dueAtMs === undefined && unique === undefined) return tuple
+  // In Lua, JSON's `null` would be a true value.
+  return [...tuple, tags ?? false, dueAtMs ?? false, unique?.key ?? false, unique?.until ?? false]
 }
 
 export type AddReply = readonly (
@@ -93,37 +100,27 @@ export function parseAddResults(count: number, notAdded: AddReply): AddResult[] 
 
 export function encodeExchangeRequest(
   channel: string,
-  { writes, tends: runsMaintenance, take, survey: countsRequest }: Exchange,
+  { writes, tends, take, survey }: Exchange,
   addArgument: AddArgument,
   sweepsTags: true | undefined,
 ): unknown {
-  if (writes.length === 0)
-    return { tends: runsMaintenance, take, survey: countsRequest, sweepsTags }
+  if (writes.length === 0) return { tends, take, survey, sweepsTags }
   const encoded = writes.map((write) => encodeWrite(write, addArgument))
-  return {
-    channel,
-    writes: encoded,
-    tends: runsMaintenance,
-    take,
-    survey: countsRequest,
-    sweepsTags,
-  }
+  return { channel, writes: encoded, tends, take, survey, sweepsTags }
 }
 
+/** Values that may be large are replaced by their index in ARGV, so that Lua does not decode them. */
 function encodeWrite(write: JobWrite, addArgument: AddArgument): object {
   const { id, lease, receipt, seen, clears, attempt, entries, output, tags, progress, move } = write
-  const end = move?.to === 'end' ? move : undefined
-  if (end && isPlainCompletion(write))
-    return [id, lease, receipt, end.inMs, addArgument(end.result)]
-  const change = move?.to === 'reschedule' ? move : undefined
-  const successor = successorOf(move)
+  if (move?.to === 'end' && isPlainCompletion(write))
+    return [id, lease, receipt, move.inMs, addArgument(move.result)]
   return {
     id,
     lease,
     receipt,
     seen,
     clears,
-    keepsLater: (write.keepsLater && clears && seen !== undefined) || undefined,
+    keepsLater: keepsLaterEntries(write) || undefined,
     attempt,
     tags,
     pin: write.status,
@@ -131,36 +128,57 @@ function encodeWrite(write: JobWrite, addArgument: AddArgument): object {
     states: allowedStateList(write),
     key: repeatKeyOf(write),
     progress: progress === undefined ? undefined : addArgument(progress),
-    entries: entries?.length
-      ? entries.map(({ value, key = '' }) => [addArgument(value), key])
-      : undefined,
-    output: output?.length
-      ? [output.map((value) => addArgument(value))[0], output.length]
-      : undefined,
-    move: move?.to,
-    ms: move && 'inMs' in move ? move.inMs : undefined,
-    probe: move?.to === 'renew' ? move.isProbe : undefined,
-    requeue: move?.to === 'release' ? move.requeue : undefined,
-    ending: end?.status,
-    result: end && addArgument(end.result),
-    at: change?.atMs,
-    priority: change?.priority,
-    input: change?.input === undefined ? undefined : addArgument(change.input),
-    meta: change?.meta,
-    unique: move?.to === 'retry' ? move.unique : undefined,
-    successor: successor && {
-      ...successor.replaces,
-      input: addArgument(successor.input),
-      meta: successor.meta,
-      group: successor.group,
-      priority: successor.priority,
-      delay: successor.delayMs,
-      at: successor.dueAtMs,
-      tags: successor.tags,
-      entries: successor.entries.map(({ value, key = '' }) => [addArgument(value), key]),
-    },
+    entries: entries?.length ? encodeEntries(entries, addArgument) : undefined,
+    output: output?.length ? encodeOutput(output, addArgument) : undefined,
+    ...(move && encodeMove(move, addArgument)),
   }
 }
+
+const encodeEntries = (entries: readonly JournalEntry[], addArgument: AddArgument): unknown[] =>
+  entries.map(({ value, key = '' }) => [addArgument(value), key])
+
+/** @returns the index of the first value, and their number. */
+function encodeOutput(output: readonly string[], addArgument: AddArgument): unknown[] {
+  const [firstIndex] = output.map((value) => addArgument(value))
+  return [firstIndex, output.length]
+}
+
+function encodeMove(move: JobMove, addArgument: AddArgument): object {
+  switch (move.to) {
+    case 'renew':
+      return { move: move.to, ms: move.inMs, probe: move.isProbe }
+    case 'release':
+      return { move: move.to, ms: move.inMs, requeue: move.requeue }
+    case 'end':
+      return { move: move.to, ms: move.inMs, ending: move.status, result: addArgument(move.result) }
+    case 'reschedule': {
+      const { inMs, atMs, priority, meta } = move
+      const input = move.input === undefined ? undefined : addArgument(move.input)
+      return { move: move.to, ms: inMs, at: atMs, priority, input, meta }
+    }
+    case 'retry':
+      return { move: move.to, unique: move.unique }
+    case 'delete':
+      return {
+        move: move.to,
+        successor: move.successor && encodeSuccessor(move.successor, addArgument),
+      }
+    default:
+      return { move: move.to }
+  }
+}
+
+const encodeSuccessor = (job: JobSuccessor, addArgument: AddArgument): object => ({
+  ...job.replaces,
+  input: addArgument(job.input),
+  meta: job.meta,
+  group: job.group,
+  priority: job.priority,
+  delay: job.delayMs,
+  at: job.dueAtMs,
+  tags: job.tags,
+  entries: encodeEntries(job.entries, addArgument),
+})
 
 export type ExchangeReply = readonly [
   written: string,
@@ -178,16 +196,19 @@ export type ExchangeReply = readonly [
   pausedUntil?: string,
 ]
 
+const noMaintenance: readonly [JobReply[], number, number] = [[], neverMs, 0]
+
 export function parseExchangeResult(reply: ExchangeReply, nowMs: number): ExchangeResult {
   const [written, taken, isTruncated, maintenance, groupCounts, pausedUntil = neverMs] = reply
-  const nextMs = Math.min(maintenance ? Number(maintenance[1]) : neverMs, Number(pausedUntil))
+  const [unreported, nextDue, hasMoreDue] = maintenance || noMaintenance
+  const nextMs = Math.min(Number(nextDue), Number(pausedUntil))
   return {
     written: written === '' ? [] : written.split(',').map(parseWriteResult),
     taken: taken.map((job) => parseJob(job)),
     isTruncated: isTruncated === 1,
-    unreported: maintenance ? maintenance[0].map((job) => parseJob(job)) : [],
+    unreported: unreported.map((job) => parseJob(job)),
     nextInMs: nextMs >= neverMs ? undefined : Math.max(0, nextMs - nowMs),
-    hasMoreDue: maintenance ? maintenance[2] === 1 : false,
+    hasMoreDue: hasMoreDue === 1,
     surveyed: groupCounts ? parseGroupCounts(groupCounts, nowMs) : undefined,
   }
 }
@@ -209,11 +230,11 @@ function parseGroupCounts(text: string, nowMs: number): SurveyResult {
 }
 
 function parseWriteResult(text: string): WriteResult {
+  // The reply to a plain completion.
   if (text === 'completed') return { outcome: 'applied', state: 'ended', status: text, entries: 0 }
   const [outcome, state, status, entries] = text.split(' ')
-  return (
-    outcome === 'absent' ? { outcome } : { outcome, state, status, entries: Number(entries) }
-  ) as WriteResult
+  if (outcome === 'absent') return { outcome }
+  return { outcome, state, status, entries: Number(entries) } as WriteResult
 }
 
 /** The field `r` of a job's hash, in the order of `rowFields` in `prelude.ts`. */

@@ -76,19 +76,43 @@ export function possibleNotifications(
   results?: readonly (WriteResult | Locked)[],
 ): Set<JobHint> {
   const kinds = new Set<JobHint>()
-  for (const [index, { lease, move, status, progress, output }] of writes.entries()) {
+  for (const [index, write] of writes.entries()) {
     const result = results?.[index]
     if (result !== undefined && result.outcome !== 'applied') continue
-    const mayBe = (state: JobState): boolean => result === undefined || result.state === state
-    const to = move?.to
-    const isDue = move?.to === 'release' && move.inMs < neverMs
-    const isQueued = to === 'retry' || to === 'promote' || to === 'reschedule' || successorOf(move)
-    if (isDue || isQueued || (to === 'wake' && mayBe('waiting'))) kinds.add('ready')
-    const mayRun = to === 'end' || ((to === undefined || to === 'wake') && mayBe('running'))
-    if (lease === undefined && mayRun) kinds.add('interrupted')
-    const isMoved = to !== undefined && to !== 'renew'
-    if (isMoved || status !== undefined || progress !== undefined || output?.length)
-      kinds.add('changed')
+    if (mayQueue(write, result?.state)) kinds.add('ready')
+    if (mayInterrupt(write, result?.state)) kinds.add('interrupted')
+    if (isVisibleChange(write)) kinds.add('changed')
   }
   return kinds
+}
+
+/** Whether workers may have a new job to take, now or at a due time. `state` is that after the write, if it is known. */
+function mayQueue({ move }: JobWrite, state: JobState = 'waiting'): boolean {
+  switch (move?.to) {
+    case 'retry':
+    case 'promote':
+    case 'reschedule':
+      return true
+    case 'release':
+      return move.inMs < neverMs
+    case 'wake':
+      return state === 'waiting'
+    case 'delete':
+      return move.successor !== undefined
+    default:
+      return false
+  }
+}
+
+/** Whether a worker may be running the job, and must learn of the write. The holder of the lease knows its own writes. */
+function mayInterrupt({ lease, move }: JobWrite, state: JobState = 'running'): boolean {
+  if (lease !== undefined) return false
+  if (move === undefined || move.to === 'wake') return state === 'running'
+  return move.to === 'end'
+}
+
+/** Whether those who wait for the job, or watch it, would see a difference. */
+function isVisibleChange({ move, status, progress, output }: JobWrite): boolean {
+  if (move !== undefined && move.to !== 'renew') return true
+  return status !== undefined || progress !== undefined || Boolean(output?.length)
 }

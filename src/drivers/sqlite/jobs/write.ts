@@ -25,10 +25,17 @@ import { holderSql } from './add.ts'
 import type { Plan } from './plan.ts'
 import { insertTags, tagRow } from './tags.ts'
 
-// ?1 scope, ?2 id, ?3 key, ?4 lease, ?5 receipt, ?6 from, ?7 seen, ?8 mark, ?9 clears (2: only ?7 entries),
-// ?10 number of entries, ?11 progress, ?12 attempt, ?13 status, ?14 inMs, ?15 status at the end, ?16 result
-// Only in `reschedule`: ?17 atMs, ?18 priority, ?19 input, ?20 meta
-// Only in `retry`: ?17 unique key. Only in `delete`: ?17 and ?18 the times that a successor expects.
+// The parameters of the statement that changes the job's row. `planWrite` passes them in this order.
+//
+// | the job  | conditions         | changes                          | the move                                                   |
+// | -------- | ------------------ | -------------------------------- | ---------------------------------------------------------- |
+// | ?1 scope | ?3 repeat key      | ?8 mark                          | ?14 inMs                                                   |
+// | ?2 id    | ?4 lease           | ?9 clears (1: all, 2: the seen)  | `end`: ?15 status, ?16 result                              |
+// |          | ?5 receipt         | ?10 number of new entries        | `reschedule`: ?17 atMs, ?18 priority, ?19 input, ?20 meta  |
+// |          | ?6 from            | ?11 progress, ?12 attempt        | `retry`: ?17 unique key                                    |
+// |          | ?7 entries seen    | ?13 pinned status                | `delete`: ?17 and ?18 the times that a successor expects   |
+//
+// A batch cannot branch. So the update stores a mark that is unique to the write, and later statements look for it.
 const JOB = `scope = ?1 AND id = ?2 AND NOT (state = 'ended' AND due <= ${now})`
 const HAS_KEY =
   '(?3 IS NOT NULL AND EXISTS (SELECT 1 FROM holdfast_job_entry WHERE job = seq AND name = ?3))'
@@ -74,20 +81,27 @@ const moves: Readonly<Record<Exclude<JobMove['to'], 'delete'> | 'none', readonly
 /** This store remembers only the last job of a key, so a retry without a key has nothing to check. */
 const KEY_IS_FREE = `AND NOT EXISTS (${holderSql('?1', '?17', "'ended'")})`
 
+type UpdatingMove = keyof typeof moves
+
+function updateSql(to: UpdatingMove): string {
+  const [assignments, statusAfter] = moves[to]
+  const status = to === 'end' ? statusAfter : `coalesce(?13, ${statusAfter})`
+  const states = statesByMove[to === 'none' ? 'wake' : to]
+  // A retry begins anew, without the pin and the progress.
+  const isRetry = to === 'retry'
+  const isKept = Number(!isRetry)
+  return `
+    UPDATE holdfast_job SET ${assignments}
+      status = ${status}, changed = iif(status = ${status}, changed, ${now}), pinned = ?13 IS NOT NULL OR (pinned AND ${isKept}),
+      receipt = coalesce(?5, receipt), mark = ?8, entries = iif(?9 = 2, entries - ?7, iif(?9, 0, entries)) + ?10,
+      progress = coalesce(?11, iif(${isKept}, progress, NULL)), attempt = coalesce(?12, attempt)
+    WHERE ${conditions(states)} ${isRetry ? KEY_IS_FREE : ''}
+    RETURNING state, status, entries`
+}
+
 const updatesByMove = Object.fromEntries(
-  Object.entries(moves).map(([to, [assignments, after]]) => {
-    const status = to === 'end' ? after : `coalesce(?13, ${after})`
-    const isKept = to === 'retry' ? 0 : 1
-    const sql = `
-      UPDATE holdfast_job SET ${assignments}
-        status = ${status}, changed = iif(status = ${status}, changed, ${now}), pinned = ?13 IS NOT NULL OR (pinned AND ${isKept}),
-        receipt = coalesce(?5, receipt), mark = ?8, entries = iif(?9 = 2, entries - ?7, iif(?9, 0, entries)) + ?10,
-        progress = coalesce(?11, iif(${isKept}, progress, NULL)), attempt = coalesce(?12, attempt)
-      WHERE ${conditions(statesByMove[to === 'none' ? 'wake' : (to as JobMove['to'])])} ${to === 'retry' ? KEY_IS_FREE : ''}
-      RETURNING state, status, entries`
-    return [to, sql]
-  }),
-)
+  Object.keys(moves).map((to) => [to, updateSql(to as UpdatingMove)]),
+) as Readonly<Record<UpdatingMove, string>>
 const APPEND_IN_ANY_STATE = `UPDATE holdfast_job SET mark = ?8, entries = entries + ?10 WHERE ${conditions(anyState)} RETURNING state, status, entries`
 const DELETE = `DELETE FROM holdfast_job WHERE ${conditions(['ended'])}
   AND (?17 IS NULL OR (created = ?17 AND changed = ?18)) RETURNING state, status, entries`
@@ -166,10 +180,35 @@ function successorStatements(
   ]
 }
 
+function chooseStatement({ move, evenIfEnded }: JobWrite): string {
+  if (move === undefined) return evenIfEnded ? APPEND_IN_ANY_STATE : updatesByMove.none
+  return move.to === 'delete' ? DELETE : updatesByMove[move.to]
+}
+
+/** The parameters from ?14 on. */
+function moveParameters(move: JobMove | undefined): (SqlValue | undefined)[] {
+  switch (move?.to) {
+    case 'renew':
+    case 'release':
+      return [move.inMs, null, null]
+    case 'end':
+      return [move.inMs, move.status, move.result]
+    case 'reschedule':
+      return [move.inMs, null, null, move.atMs, move.priority, move.input, move.meta]
+    case 'retry':
+      return [null, null, null, move.unique?.key]
+    case 'delete': {
+      const replaced = move.successor?.replaces
+      return [null, null, null, replaced?.createdAtMs, replaced?.changedAtMs]
+    }
+    default:
+      return [null, null, null]
+  }
+}
+
 export function planWrite(scope: string, write: JobWrite, mark: string): Plan<WriteResult> {
   const { id, move, entries = [] } = write
   const job = [scope, id, repeatKeyOf(write) ?? null]
-  const end = move?.to === 'end' ? move : undefined
   const successor = successorOf(move)
   const clears = keepsLaterEntries(write) ? 2 : Number(write.clears === true)
   const parameters = [
@@ -184,21 +223,11 @@ export function planWrite(scope: string, write: JobWrite, mark: string): Plan<Wr
     write.progress,
     write.attempt,
     write.status,
-    move !== undefined && 'inMs' in move ? move.inMs : null,
-    end?.status,
-    end?.result,
-    ...(move?.to === 'reschedule' ? [move.atMs, move.priority, move.input, move.meta] : []),
-    ...(move?.to === 'retry' ? [move.unique?.key] : []),
-    ...(move?.to === 'delete'
-      ? [successor?.replaces.createdAtMs, successor?.replaces.changedAtMs]
-      : []),
+    ...moveParameters(move),
   ].map((value) => value ?? null)
-  const update =
-    write.evenIfEnded && !move ? APPEND_IN_ANY_STATE : updatesByMove[move?.to ?? 'none']
-  const sql = move?.to === 'delete' ? DELETE : (update as string)
   return {
     statements: [
-      { sql, parameters },
+      { sql: chooseStatement(write), parameters },
       { sql: READ_IF_UNCHANGED, parameters: job },
       ...(successor
         ? successorStatements(scope, id, successor, mark)

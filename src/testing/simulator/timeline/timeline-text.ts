@@ -34,32 +34,24 @@ export function renderTimelineText(recording: Recording, title: string, linesMax
     ...recording.messages.map((message) => messageLine(message, lanes)),
     ...recording.marks.map((mark) => markLine(mark, lanes)),
     ...recording.operations.flatMap((operation) => operationLines(operation, lanes)),
-    ...recording.bands.flatMap(({ kind, text, fromUs, untilUs }) => [
-      { atUs: fromUs, cells: [], text: `▼ ${kind}: ${text}`, fault: true },
-      ...(untilUs === undefined
-        ? []
-        : [{ atUs: untilUs, cells: [], text: `▲ ${kind} is over`, fault: true }]),
-    ]),
+    ...recording.bands.flatMap(bandLines),
   ]
   // Sorting is stable: what happened at one instant stays in the order of recording.
   const visible = selectLines(
     lines.sort((left, right) => left.atUs - right.atUs),
     linesMax,
   )
-  const legend = lanes.map((lane, index) => `  ${laneLetter(index)} = ${lane}`)
-  const head = lanes.map((_, index) => laneLetter(index).padEnd(width)).join('')
-  return [
-    title,
-    ...legend,
-    `${'ms'.padStart(12)}  ${head}`,
-    ...visible.map((line) => formatLine(line, lanes, roles)),
-    `${'ms'.padStart(12)}  ${head}`,
+  const laneNames = lanes.map((lane, index) => `  ${laneLetter(index)} = ${lane}`)
+  const letters = lanes.map((_, index) => laneLetter(index).padEnd(width)).join('')
+  const head = `${'ms'.padStart(12)}  ${letters}`
+  const body = visible.map((line) => formatLine(line, lanes, roles))
+  const legend = [
     'legend: ○ start  □ end  ✗ death  ⏸ pause  ■ durable  ! violation  ─▶ arrived  ┄× never came',
-    ...(roles.length === 0
-      ? []
-      : ['        ┃3 leads in term 3  │3 follows  ╎3 stands for election']),
-    ...(recording.operations.length === 0 ? [] : ['        ┬ call  ┴ its answer']),
-  ].join('\n')
+  ]
+  if (roles.length > 0)
+    legend.push('        ┃3 leads in term 3  │3 follows  ╎3 stands for election')
+  if (recording.operations.length > 0) legend.push('        ┬ call  ┴ its answer')
+  return [title, ...laneNames, head, ...body, head, ...legend].join('\n')
 }
 
 /**
@@ -113,47 +105,61 @@ function findLane(name: string | undefined, lanes: readonly string[]): number {
   return exact >= 0 ? exact : lanes.findIndex((lane) => lane.startsWith(`${name}/`))
 }
 
-function markLine({ kind, lane, atUs, text }: Mark, lanes: readonly string[]): Line {
+/** The cells of a line that has a symbol in one lane. */
+function cellsWith(symbol: string, lane: string | undefined, lanes: readonly string[]): string[] {
   const at = findLane(lane, lanes)
-  const cells = lanes.map((_, index) => (index === at ? `${symbols[kind]}  ` : '│  '))
-  const label = kind === 'note' ? '' : kind === 'violation' ? 'VIOLATION ' : `${kind} `
-  const fault = kind === 'kill' || kind === 'power-cut' || kind === 'pause' || kind === 'violation'
-  return { atUs, cells, text: `${lane === undefined ? '' : `${lane}: `}${label}${text}`, fault }
+  return lanes.map((_, index) => (index === at ? `${symbol}  ` : idle))
+}
+
+function bandLines({ kind, text, fromUs, untilUs }: Recording['bands'][number]): readonly Line[] {
+  const begin = { atUs: fromUs, cells: [], text: `▼ ${kind}: ${text}`, fault: true }
+  if (untilUs === undefined) return [begin]
+  return [begin, { atUs: untilUs, cells: [], text: `▲ ${kind} is over`, fault: true }]
+}
+
+const faultKinds: readonly MarkKind[] = ['kill', 'power-cut', 'pause', 'violation']
+const markLabels: Partial<Record<MarkKind, string>> = { note: '', violation: 'VIOLATION ' }
+
+function markLine({ kind, lane, atUs, text }: Mark, lanes: readonly string[]): Line {
+  const owner = lane === undefined ? '' : `${lane}: `
+  const label = markLabels[kind] ?? `${kind} `
+  const cells = cellsWith(symbols[kind], lane, lanes)
+  return { atUs, cells, text: `${owner}${label}${text}`, fault: faultKinds.includes(kind) }
 }
 
 /** Returns the lines for a call and its result, marked if they are part of the violation. */
 function operationLines(operation: TimelineOperation, lanes: readonly string[]): readonly Line[] {
   const { lane, text, fromUs, untilUs, answer: result, blamed } = operation
-  const at = findLane(lane, lanes)
-  const line = (atUs: number, sign: string, label: string): Line => {
-    const cells = lanes.map((_, index) => (index === at ? `${blamed ? '!' : sign}  ` : '│  '))
-    return { atUs, cells, text: `${lane}: ${blamed ? 'VIOLATION ' : ''}${label}`, blamed }
+  const line = (atUs: number, symbol: string, label: string): Line => {
+    if (!blamed) return { atUs, cells: cellsWith(symbol, lane, lanes), text: `${lane}: ${label}` }
+    return { atUs, cells: cellsWith('!', lane, lanes), text: `${lane}: VIOLATION ${label}`, blamed }
   }
-  const open = untilUs === undefined
-  const call = line(fromUs, '┬', `calls ${text}${open ? ', never answered' : ''}`)
-  if (open) return [call]
-  return [call, line(untilUs, '┴', `${text} → ${result ?? ''}`)]
+  if (untilUs === undefined) return [line(fromUs, '┬', `calls ${text}, never answered`)]
+  return [line(fromUs, '┬', `calls ${text}`), line(untilUs, '┴', `${text} → ${result ?? ''}`)]
+}
+
+const solidArrow = { dash: '─', left: '◀', right: '▶', loop: '↻' }
+const dottedArrow = { dash: '┄', left: '×', right: '×', loop: '×' }
+
+/** One cell of an arrow between two lanes. */
+function arrowCell(index: number, from: number, to: number, arrow: typeof solidArrow): string {
+  const left = Math.min(from, to)
+  const right = Math.max(from, to)
+  if (left < 0 || index < left || index > right) return idle
+  if (from === to) return `${arrow.loop}  `
+  if (index === right) return index === to ? `${arrow.right}  ` : '┤  '
+  if (index === from) return '├'.padEnd(width, arrow.dash)
+  if (index === to) return arrow.left.padEnd(width, arrow.dash)
+  return arrow.dash.repeat(width)
 }
 
 function messageLine(message: Message, lanes: readonly string[]): Line {
   const { source, target, sentUs, arrivedUs, kind, sizeBytes, dropped } = message
   const from = findLane(source, lanes)
   const to = findLane(target, lanes)
-  const arrived = arrivedUs !== undefined
-  const dash = arrived ? '─' : '┄'
-  const cells = lanes.map((_, index) => {
-    const [low, high] = from < to ? [from, to] : [to, from]
-    if (index < low || index > high || low < 0) return '│  '
-    if (from === to) return arrived ? '↻  ' : '×  '
-    if (from < to) {
-      if (index === to) return `${arrived ? '▶' : '×'}  `
-      return `${index === from ? '├' : dash}${dash}${dash}`
-    }
-    if (index === from) return '┤  '
-    return `${index === to ? (arrived ? '◀' : '×') : dash}${dash}${dash}`
-  })
-  const sent = `sent at ${(sentUs / 1_000).toFixed(3)}`
-  const end = arrived ? sent : `${sent}, ${dropped ?? 'still on its way'}`
-  const text = `${source} to ${target}: ${kind} of ${sizeBytes} bytes, ${end}`
-  return { atUs: arrivedUs ?? sentUs, cells, text }
+  const arrow = arrivedUs === undefined ? dottedArrow : solidArrow
+  const cells = lanes.map((_, index) => arrowCell(index, from, to, arrow))
+  const text = `${source} to ${target}: ${kind} of ${sizeBytes} bytes, sent at ${(sentUs / 1_000).toFixed(3)}`
+  if (arrivedUs !== undefined) return { atUs: arrivedUs, cells, text }
+  return { atUs: sentUs, cells, text: `${text}, ${dropped ?? 'still on its way'}` }
 }

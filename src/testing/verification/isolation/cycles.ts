@@ -72,6 +72,33 @@ export interface CycleSearch {
   ): readonly Hop[] | undefined
 }
 
+/** The flags after the first edge, or -1 if the shape begins with another kind. */
+function flagsFirst(kind: number, shape: CycleShape): number {
+  if (kind !== shape.first) return -1
+  return kind === rw ? cameByRw : 0
+}
+
+/** The flags after a later edge, or -1 if the shape does not allow it there. */
+function flagsAfter(flags: number, kind: number, shape: CycleShape, order: number): number {
+  if (kind === through) return flags
+  if ((kind & (shape.mask | order)) === 0) return -1
+  if (kind === rw) {
+    if (!shape.rwAdjacent && (flags & cameByRw) !== 0) return -1
+    return flags | cameByRw | hadRwTwice
+  }
+  return (flags & ~cameByRw) | (kind === order ? hadOrder : 0)
+}
+
+/** Whether a walk that is back at its start has the shape. */
+function closes(flags: number, shape: CycleShape, order: number): boolean {
+  const endsWithRw = (flags & cameByRw) !== 0
+  if (order !== 0 && (flags & hadOrder) === 0) return false
+  if (shape.rwTwice && (flags & hadRwTwice) === 0) return false
+  if (shape.lastRw && !endsWithRw) return false
+  // The last edge is followed by the first, which is rw in the shapes that forbid two in a row.
+  return shape.rwAdjacent || !endsWithRw
+}
+
 /** Scratch space is made once and shared by all searches over the graph. */
 export function createCycleSearch(graph: Graph, budget: Budget): CycleSearch {
   const states = graph.nodes * flagsCount
@@ -79,26 +106,6 @@ export function createCycleSearch(graph: Graph, budget: Budget): CycleSearch {
   const parent = new Int32Array(states)
   const parentKind = new Uint8Array(states)
   let round = 0
-
-  const flagsFirst = (kind: number, shape: CycleShape): number =>
-    kind !== shape.first ? -1 : kind === rw ? cameByRw : 0
-
-  /** The flags after an edge, or -1 if the shape does not allow it there. */
-  function flagsAfter(flags: number, kind: number, shape: CycleShape, order: number): number {
-    if (kind === through) return flags
-    if ((kind & (shape.mask | order)) === 0) return -1
-    if (kind === rw) {
-      if (!shape.rwAdjacent && (flags & cameByRw) !== 0) return -1
-      return flags | cameByRw | hadRwTwice
-    }
-    return (flags & ~cameByRw) | (kind === order ? hadOrder : 0)
-  }
-
-  const closes = (flags: number, shape: CycleShape, order: number): boolean =>
-    (order === 0 || (flags & hadOrder) !== 0) &&
-    (!shape.lastRw || (flags & cameByRw) !== 0) &&
-    (shape.rwAdjacent || (flags & cameByRw) === 0) &&
-    (!shape.rwTwice || (flags & hadRwTwice) !== 0)
 
   /** Hops from transaction to transaction; those through hubs count as the edge that entered. */
   function pathTo(last: number, start: number): readonly Hop[] {
@@ -173,27 +180,22 @@ export function createCycleSearch(graph: Graph, budget: Budget): CycleSearch {
   }
 }
 
-const severity = ['G0', 'G1c', 'G-single', 'G-nonadjacent', 'G2-item'] as const
-
 /** The class of a cycle by the kinds of its edges, and what orders it needs. */
 export function classifyCycle(
   kinds: readonly number[],
 ): `${CycleClass}${'' | '-process' | '-realtime'}` {
-  const rws = kinds.filter((kind) => kind === rw).length
-  const adjacent = kinds.some(
+  const name = classifyDependencies(kinds)
+  if (kinds.includes(realtimeOrder)) return `${name}-realtime`
+  if (kinds.includes(processOrder)) return `${name}-process`
+  return name
+}
+
+function classifyDependencies(kinds: readonly number[]): CycleClass {
+  const rwCount = kinds.filter((kind) => kind === rw).length
+  if (rwCount === 0) return kinds.includes(wr) ? 'G1c' : 'G0'
+  if (rwCount === 1) return 'G-single'
+  const hasAdjacentRw = kinds.some(
     (kind, index) => kind === rw && kinds[(index + 1) % kinds.length] === rw,
   )
-  const [g0, g1c, gSingle, gNonadjacent, g2Item] = severity
-  const data =
-    rws === 0
-      ? kinds.includes(wr)
-        ? g1c
-        : g0
-      : rws === 1
-        ? gSingle
-        : adjacent
-          ? g2Item
-          : gNonadjacent
-  if (kinds.includes(realtimeOrder)) return `${data}-realtime`
-  return kinds.includes(processOrder) ? `${data}-process` : data
+  return hasAdjacentRw ? 'G2-item' : 'G-nonadjacent'
 }

@@ -4,7 +4,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { engineSuiteWith, postgresServer } from '../../../../../src/api/testing/engines.ts'
 import { schemaStatements } from '../../../../../src/core/runtime/migrations/sql-statements.ts'
 import { routineNames } from '../../../../../src/drivers/postgres/connection/statements.ts'
-import { buildExchangeCall, encodeJobs } from '../../../../../src/drivers/postgres/jobs/encoding.ts'
+import { encodeJobs } from '../../../../../src/drivers/postgres/jobs/encoding.ts'
+import { ExchangeCall } from '../../../../../src/drivers/postgres/jobs/exchange-call.ts'
 import { postgresJobSchema } from '../../../../../src/drivers/postgres/jobs/schema.ts'
 import { APPEND, toJobScope } from '../../../../../src/drivers/postgres/jobs/sql.ts'
 import { installed } from '../../store-sql.ts'
@@ -48,7 +49,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
   }
 
   async function exchange(exchange) {
-    const call = buildExchangeCall(scopeOf, [{ name: 'scan', exchange }], false, () => undefined)
+    const call = new ExchangeCall(scopeOf, [{ name: 'scan', exchange }], false, () => undefined)
     const { rows } = await client.query(
       installed(
         'select holdfast_job_exchange_batch($1, $2, $3, $4, $5, $6, $7, $8, $9, 16000000, $10) as result',
