@@ -48,7 +48,8 @@ export function zookeeperServerWithTls(
   securePort: number,
 ): Promise<EngineServer> {
   const folder = dataFolder('zookeeper')
-  const [keyStore, trustStore] = [join(folder, 'own.pem'), join(folder, 'trusted.pem')]
+  const keyStore = join(folder, 'own.pem')
+  const trustStore = join(folder, 'trusted.pem')
   writeFileSync(keyStore, tls.key + tls.cert)
   writeFileSync(trustStore, tls.ca)
   const settings = {

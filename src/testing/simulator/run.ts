@@ -71,7 +71,7 @@ export async function runOnce(
   scenario: (world: World) => void | Promise<void>,
 ): Promise<RunResult> {
   const core = createContext(platform, options, (owner, error) => onUncaught(owner, error))
-  const { scheduler: events, nature, trace: log, progress: tracker, recorder: timeline } = core
+  const { scheduler, nature, trace, progress, recorder } = core
   const bitRot = createBitRotInjector()
   const machines = new Map<string, SimulatedMachine>()
   const owners = new Map<Incarnation, SimulatedProcess>()
@@ -125,8 +125,8 @@ export async function runOnce(
 
   function fail(name: string, message: string, error?: unknown, kind = errorKind(error)): void {
     if (failure !== undefined) return
-    const lane = phase === 'over' ? undefined : events.current()?.name
-    timeline?.mark('violation', lane, `${name}: ${message.split('\n', 1)[0]}`)
+    const lane = phase === 'over' ? undefined : scheduler.current()?.name
+    recorder?.mark('violation', lane, `${name}: ${message.split('\n', 1)[0]}`)
     failure = {
       seed: options.seed,
       name,
@@ -135,7 +135,7 @@ export async function runOnce(
       ...(error === undefined ? {} : { error }),
       faults: options.plan,
       trace: [],
-      atMs: events.nowUs() / 1_000,
+      atMs: scheduler.nowUs() / 1_000,
     }
   }
 
@@ -147,14 +147,14 @@ export async function runOnce(
     },
     ended(process, owner) {
       exited.set(owner, process)
-      if (pending.delete(process)) tracker.recordEnd()
+      if (pending.delete(process)) progress.recordEnd()
     },
     threw(process, what, error) {
       if (error instanceof RuntimeBypassedError)
         return fail('nondeterminism', errorText(error), error)
       if (!isTolerated(process.role.mayThrow, error)) return fail(what, errorText(error), error)
       process.end('kill')
-      events.after(nature, restartAfterMs * 1_000, 'restart', () => process.start())
+      scheduler.after(nature, restartAfterMs * 1_000, 'restart', () => process.start())
     },
   }
 
@@ -170,14 +170,14 @@ export async function runOnce(
   }
 
   function prepare(): void {
-    events.after(nature, 0, 'begin', () => {
+    scheduler.after(nature, 0, 'begin', () => {
       Promise.resolve()
         .then(() => scenario(createWorld(stage, faults.byHand)))
         .then(
           () => {
             phase = 'faults'
             for (const fault of options.plan) faults.plan(fault)
-            events.after(nature, options.durationMs * 1_000, 'duration over', heal)
+            scheduler.after(nature, options.durationMs * 1_000, 'duration over', heal)
           },
           (error: unknown) => fail('scenario', errorText(error), error),
         )
@@ -188,9 +188,11 @@ export async function runOnce(
     if (phase !== 'faults') return
     phase = 'healed'
     faults.healAll()
-    log.note(events.nowUs(), 'world', 'healed', '')
-    timeline?.mark('healed', undefined, 'all faults are healed')
-    events.after(nature, options.livenessMs * 1_000, 'liveness over', () => noProgress('in time'))
+    trace.note(scheduler.nowUs(), 'world', 'healed', '')
+    recorder?.mark('healed', undefined, 'all faults are healed')
+    scheduler.after(nature, options.livenessMs * 1_000, 'liveness over', () =>
+      noProgress('in time'),
+    )
   }
 
   function noProgress(how: string): void {
@@ -219,7 +221,7 @@ export async function runOnce(
     checkInvariants(stage)
     if (phase === 'faults' && awaited.size > 0 && pending.size === 0) heal()
     if (phase === 'healed' && pending.size === 0) verifyNext()
-    if (events.eventCount() > options.eventsMax) {
+    if (scheduler.eventCount() > options.eventsMax) {
       fail('no-progress', `more than ${options.eventsMax} events: the run does not end`)
     }
   }
@@ -227,15 +229,10 @@ export async function runOnce(
   let steps = 0
   function step(): boolean {
     advancePhase()
-    if (
-      options.isAbandoned !== undefined &&
-      ++steps % stepsPerPoll === 0 &&
-      options.isAbandoned()
-    ) {
-      return false
-    }
+    steps += 1
+    if (steps % stepsPerPoll === 0 && options.isAbandoned?.()) return false
     if (failure !== undefined || phase === 'over') return false
-    if (events.runNext()) return true
+    if (scheduler.runNext()) return true
     noProgress('and nothing is left to happen')
     return false
   }
@@ -243,23 +240,23 @@ export async function runOnce(
   prepare()
   await platform.drive(
     step,
-    (error) => onUncaught(events.current(), error),
-    () => events.current()?.runtime,
+    (error) => onUncaught(scheduler.current(), error),
+    () => scheduler.current()?.runtime,
   )
   for (const machine of machines.values()) machine.close()
   const finished = phase === 'over'
-  const finish = { finished, events: events.eventCount(), faultsWanted: options.plan.length > 0 }
+  const finish = { finished, events: scheduler.eventCount(), faultsWanted: options.plan.length > 0 }
   return {
-    failure: failure === undefined ? undefined : { ...failure, trace: log.lines() },
-    events: events.eventCount(),
-    virtualMs: events.nowUs() / 1_000,
-    traceHash: log.hash(),
+    failure: failure === undefined ? undefined : { ...failure, trace: trace.lines() },
+    events: scheduler.eventCount(),
+    virtualMs: scheduler.nowUs() / 1_000,
+    traceHash: trace.hash(),
     reached: stage.reached,
     errors: stage.errors,
-    struck: tracker.strikes,
+    struck: progress.strikes,
     optional,
     undecided: stage.histories.undecided(),
-    recording: timeline?.recording(),
+    recording: recorder?.recording(),
     notCounted: reasonNotToCount(stage, finish),
   }
 }
@@ -286,17 +283,17 @@ function createContext(
   onUncaught: (owner: Incarnation, error: unknown) => void,
 ): SimulationContext {
   const key = seedKey(seed)
-  const log = createTrace()
-  const events = createScheduler(log, onUncaught)
+  const trace = createTrace()
+  const scheduler = createScheduler(trace, onUncaught)
   return {
     key,
-    scheduler: events,
+    scheduler,
     nature: createIncarnation('world', mix(key, hashText('nature'))),
-    trace: log,
+    trace,
     weather: createConditions(rough),
     progress: createProgress(),
     platform,
-    recorder: record === true ? createRecorder(() => events.nowUs()) : undefined,
+    recorder: record === true ? createRecorder(() => scheduler.nowUs()) : undefined,
   }
 }
 

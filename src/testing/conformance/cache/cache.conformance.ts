@@ -40,7 +40,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
     name: 'of many who miss one gets the right, and all read what it fills',
     shows: ['CS-1'],
     async run({ store, another, unique }) {
-      const [space, other] = [unique('space'), await another()]
+      const space = unique('space')
+      const other = await another()
       checkEqual((await store.read(space, 'key')).right, undefined, 'a plain read claims nothing')
       const stores = Array.from({ length: 20 }, (_, index) => (index % 2 ? store : other))
       const results = await Promise.all(
@@ -62,7 +63,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
     name: 'a drop takes the right back, and its holder cannot harm the next one',
     shows: ['CI-1', 'CI-4'],
     async run({ store, another, unique }) {
-      const [space, other] = [unique('space'), await another()]
+      const space = unique('space')
+      const other = await another()
       const old = await acquireFill(store, space)
       await other.drop(space, ['absent', 'key'])
       check(!(await store.fill(old, 'old', hourMs)), 'refused while there is nothing')
@@ -79,7 +81,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
     name: 'a stale value stays while one refreshes it, and a put takes that right back',
     shows: ['CS-2', 'WU-1'],
     async run({ store, unique }) {
-      const [space, stale] = [unique('space'), { ...claim, staleMs: 2 * hourMs }]
+      const space = unique('space')
+      const stale = { ...claim, staleMs: 2 * hourMs }
       await store.put(space, 'key', 'stale', hourMs)
       await store.release(await acquireFill(store, space, stale))
       const old = await acquireFill(store, space, stale)
@@ -95,7 +98,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
     name: 'concurrent claims, fills, releases and changes each get their own answer',
     shows: ['CS-1', 'CI-1'],
     async run({ store, unique }) {
-      const [space, keys] = [unique('space'), ['f', 'e', 'NULL', 'c"', 'b', 'a']]
+      const space = unique('space')
+      const keys = ['f', 'e', 'NULL', 'c"', 'b', 'a']
       const stale = { ...claim, staleMs: 2 * hourMs }
       const readAll = (options?: typeof claim) =>
         Promise.all(keys.map((key) => store.read(space, key, options)))
@@ -207,7 +211,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
     name: 'a watcher hears the keys that others drop and put, in its space only',
     shows: ['CO-5'],
     async run(fixture) {
-      const [space, other] = [fixture.unique('space'), await fixture.another()]
+      const space = fixture.unique('space')
+      const other = await fixture.another()
       const { heard, hears, stop } = await startWatch(fixture, space)
       // On a slow machine `all` may stand for a key, but not every time.
       await eventually(fixture, 100, 'keys are named', async () => {
@@ -228,7 +233,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
     async run(fixture) {
       const { network, unique, another } = fixture
       if (!network) return
-      const [space, other] = [unique('space'), await another()]
+      const space = unique('space')
+      const other = await another()
       const { heard, hears, stop } = await startWatch(fixture, space)
       network.hold('replies')
       await hears('all')
@@ -271,7 +277,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
       const { store, unique } = fixture
       if (!store.clear) return
       const stem = unique('space')
-      const [space, neighbour] = [`${stem}*[%}`, `${stem}x[%}`]
+      const space = `${stem}*[%}`
+      const neighbour = `${stem}x[%}`
       for (const where of [space, neighbour]) await store.put(where, '{a}*é', 'one', hourMs)
       const lease = await acquireFill(store, space)
       const { hears, stop } = await startWatch(fixture, space)
@@ -288,7 +295,8 @@ export const cacheStoreCases: readonly CacheCase[] = [
     shows: ['CI-5'],
     async run({ store, unique }) {
       if (!store.trim) return
-      const [space, keys] = [unique('space'), ['c', 'a', 'b', '%1', '%2']]
+      const space = unique('space')
+      const keys = ['c', 'a', 'b', '%1', '%2']
       for (const [index, key] of keys.entries())
         await store.put(space, key, key, (index + 1) * hourMs)
       const lease = await acquireFill(store, space)

@@ -38,7 +38,8 @@ async function exchangeAll(
 
 export const batchCases: readonly ConformanceCase<JobStore>[] = [
   batchCase('keeps the names of one call apart', async ({ store, name, unique }, batch) => {
-    const [other, paused] = [unique('jobs'), unique('jobs')]
+    const other = unique('jobs')
+    const paused = unique('jobs')
     for (const one of [other, paused]) await store.declare(one, 'job')
     await store.pause(paused, true)
     const job = (of: string, id: string) => ({ name: of, job: { ...defaults, id, input: of } })
@@ -95,7 +96,8 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
     for (const id of 'abcde') await add({ id, input })
     const take = async () =>
       (await exchangeAll(batch, [[name, { take: { ...terms, limit: 9 } }]]))[0]
-    const [first, second] = [await take(), await take()]
+    const first = await take()
+    const second = await take()
     checkEqual(
       [first, second].map((one) => [idsOf(one?.taken ?? []), one?.isTruncated === true]),
       [

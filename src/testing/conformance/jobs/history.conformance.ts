@@ -62,10 +62,8 @@ export const historyCases: readonly ConformanceCase<JobStore>[] = [
       bucket(name, minuteMs, nowMs, 2, 9),
       bucket(name, minuteMs, beforeMs, 0, 11),
     ])
-    const [before, now] = [
-      bucket(name, minuteMs, beforeMs, 1, 11),
-      bucket(name, minuteMs, nowMs, 3, 10),
-    ]
+    const before = bucket(name, minuteMs, beforeMs, 1, 11)
+    const now = bucket(name, minuteMs, nowMs, 3, 10)
     const range = { widthMs: minuteMs, fromMs: beforeMs, toMs: nowMs } as const
     const read = async (changes: object) => sorted(await admin.history({ ...range, ...changes }))
     checkEqual(await read({ name }), [before, now], 'sums, and the greater maximum')

@@ -143,7 +143,8 @@ export const schedulingCases: readonly ConformanceCase<JobStore>[] = [
       { id: 'past', dueAtMs: 1_000, delayMs: 600_000 },
       { id: 'zero', dueAtMs: 0, delayMs: 600_000 },
     )
-    const [future, past] = [await get('future'), await get('past')]
+    const future = await get('future')
+    const past = await get('past')
     checkEqual(
       [future?.state, future?.status, future?.dueAtMs],
       ['delayed', 'delayed', farMs],

@@ -16,7 +16,8 @@ import {
 
 const defaults = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
 const leased = { id: 'a', lease: 'L' } as const
-const [red, blue] = [{ colour: 'red' }, { colour: 'blue' }]
+const red = { colour: 'red' }
+const blue = { colour: 'blue' }
 const statuses: readonly StoredStatus[] = [
   'delayed',
   'waiting',

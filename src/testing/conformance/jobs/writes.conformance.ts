@@ -11,7 +11,8 @@ export const addCases: readonly ConformanceCase<JobStore>[] = [
   jobCase(
     'keeps any text in ids, groups, inputs, entries and results',
     async ({ store, name, add, get, take, write }) => {
-      const [input, meta] = [odd.repeat(500), `{ "odd":\n${JSON.stringify(odd)} }`]
+      const input = odd.repeat(500)
+      const meta = `{ "odd":\n${JSON.stringify(odd)} }`
       await add(
         { id: odd, group: odd, input, meta, priority: 7, entry: { value: odd, key: odd } },
         odd.trim(),

@@ -69,7 +69,8 @@ export const holdingCases: readonly LeaseCase[] = [
     async run(fixture) {
       const { store, passMs, unique } = fixture
       const ttlMs = shortMs(store)
-      const [one, other] = [unique('lease'), unique('lease')]
+      const one = unique('lease')
+      const other = unique('lease')
       const renewed = await acquire(store, requestFor(fixture, one, { ttlMs }))
       const released = await acquire(store, requestFor(fixture, other, { ttlMs }))
       await passMs(ttlMs * 2)

@@ -101,7 +101,8 @@ export const waitingCases: readonly LeaseCase[] = [
     async run(fixture) {
       const { store, another, runtime, unique } = fixture
       const name = unique('lease')
-      const [one, two] = [await another(), await another()]
+      const one = await another()
+      const two = await another()
       const held = await acquire(store, requestFor(fixture, name))
       let wakes = 0
       const wake = () => {

@@ -51,7 +51,8 @@ export const groupCases: readonly LogCase[] = [
     shows: [],
     run: onLog(async ({ append, join, until }) => {
       await append(...spread(10))
-      const [one, two] = [join('one'), join('two')]
+      const one = join('one')
+      const two = join('two')
       await until('both have read', () => one.got.length === 10 && two.got.length === 10)
       await one.leave()
       await append(entry('later'))

@@ -91,7 +91,8 @@ export const rateStoreCases: readonly RateCase[] = [
     name: 'several limits give all or nothing',
     shows: ['RT-4'],
     async run({ store, unique }) {
-      const [user, tenant] = [unique('user'), unique('tenant')]
+      const user = unique('user')
+      const tenant = unique('tenant')
       const slow = { count: 1, everyMs: 600_000 }
       const rules = [bucket(user, { ...slow, burst: 5 }), bucket(tenant, { ...slow, burst: 2 })]
       checkEqual((await store.take(rules)).allowed, true, 'the first')

@@ -134,7 +134,8 @@ const expiryCases: readonly RecordCase[] = [
     async run({ store, passMs, unique }) {
       const space = unique('records')
       const expiresInMs = shortMs(store)
-      const [a, b] = [creation(space, 'a', { expiresInMs }), creation(space, 'b', { expiresInMs })]
+      const a = creation(space, 'a', { expiresInMs })
+      const b = creation(space, 'b', { expiresInMs })
       await mustPut(store, {
         ...a,
         value: '2',

@@ -49,7 +49,8 @@ export async function kubernetesServer(
   }
 
   async function start(name: string, readyPath: string, flags: Flags) {
-    const [port, folder] = [await freePort(), dataFolder(name)]
+    const port = await freePort()
+    const folder = dataFolder(name)
     const url = `https://127.0.0.1:${port}`
     const api = kubernetesApi(url, String(ca), token)
     const tokens = `${token},admin,admin,system:masters\n`

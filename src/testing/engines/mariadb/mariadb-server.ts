@@ -32,7 +32,8 @@ export const probeGreeting = (port: number): Promise<boolean> =>
 export async function mariadbServer(options: MariadbServerOptions = {}): Promise<EngineServer> {
   const external = externalServer('mariadb')
   if (external !== undefined) return external
-  const [port, folder] = [await freePort(), await mariadbData()]
+  const port = await freePort()
+  const folder = await mariadbData()
   // Without this file, the database has the server's collation.
   rmSync(join(folder, 'test', 'db.opt'), { force: true })
   const settings = {

@@ -31,7 +31,8 @@ export async function mysqlServer(options: MysqlServerOptions = {}): Promise<Eng
   const external = externalServer(engine)
   if (external !== undefined) return external
   const file = enginePath(engine)
-  const [port, folder] = [await freePort(), await mysqlData(engine, file)]
+  const port = await freePort()
+  const folder = await mysqlData(engine, file)
   const settings = {
     datadir: folder,
     port: String(port),

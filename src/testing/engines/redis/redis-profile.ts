@@ -114,7 +114,8 @@ export async function redisProfile<Name extends keyof RedisProfiles>(
 }
 
 async function startFailover(options: RedisServerOptions): Promise<RedisProfiles['failover']> {
-  let [primary, replica] = [await start(options), await start(options)]
+  let primary = await start(options)
+  let replica = await start(options)
   async function follow(): Promise<void> {
     await redisCommand(replica.port, 'REPLICAOF', primary.host, String(primary.port))
     await until('the replica is connected', 60_000, async () =>

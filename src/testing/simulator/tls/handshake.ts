@@ -79,7 +79,8 @@ export interface Peer {
 export type HandshakeResult = Readonly<Record<'client' | 'server', readonly string[] | Error>>
 
 export function handshake(client: Peer, server: Peer, serverName: string): HandshakeResult {
-  const [offered, serverSide] = [client.presented, server.presented]
+  const offered = client.presented
+  const serverSide = server.presented
   const refused = (byClient = notAccepted, byServer = notAccepted): HandshakeResult => ({
     client: handshakeError(server.address, byClient),
     server: handshakeError(client.address, byServer),

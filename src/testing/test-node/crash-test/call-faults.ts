@@ -26,7 +26,8 @@ export class CallFaults {
         : faults.find((one) => this.#isChosen(`when ${name} ${one}`))
     if (fault === undefined) return send()
     if (fault === 'arrived twice') {
-      const [first, second] = [send(), send()]
+      const first = send()
+      const second = send()
       await Promise.allSettled([first, second])
       return second
     }

@@ -28,7 +28,8 @@ export function createMaxTree(size: number): MaxTree {
     valueAt: (index) => values[index] ?? Number.NEGATIVE_INFINITY,
     maxIndex(from, until) {
       let result = -1
-      let [low, high] = [from + size, until + size]
+      let low = from + size
+      let high = until + size
       for (; low < high; low >>= 1, high >>= 1) {
         if (low & 1) result = larger(result, best[low++] ?? 0)
         if (high & 1) result = larger(result, best[--high] ?? 0)

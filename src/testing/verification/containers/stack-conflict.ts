@@ -81,7 +81,8 @@ function findUnnested(unsorted: readonly Lifetime[]): readonly Lifetime[] {
 
   /** Returns whether a bottom value was found and removed, or `undefined` if the range is empty. */
   function removeBottom(low: number, high: number): boolean | undefined {
-    const [from, until] = [firstAt[low] ?? 0, firstAt[high] ?? 0]
+    const from = firstAt[low] ?? 0
+    const until = firstAt[high] ?? 0
     let late = tooLate.maxIndex(from, until)
     while (late >= 0 && -tooLate.valueAt(late) <= (instants[low] ?? 0)) {
       tooLate.set(late, Number.NEGATIVE_INFINITY)

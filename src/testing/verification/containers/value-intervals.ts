@@ -94,7 +94,8 @@ function isOpen({ returnedAt }: Operation): boolean {
 }
 
 function takenLifetime(history: History, put: number, take: number): Lifetime | undefined {
-  const [putOp, takeOp] = [history[put], history[take]]
+  const putOp = history[put]
+  const takeOp = history[take]
   if (putOp === undefined || takeOp === undefined || takeOp.returnedAt < putOp.calledAt)
     return undefined
   return {

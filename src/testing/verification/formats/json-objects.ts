@@ -6,8 +6,12 @@ const objectMax = 1 << 20
 
 /** Finds where each object ends, and leaves its syntax to `JSON.parse`. @throws HistoryFormatError */
 export function* readObjects(chunks: Iterable<string>): Generator<Line, void, undefined> {
-  let [line, startLine, depth, text] = [1, 1, 0, '']
-  let [isInString, isEscaped] = [false, false]
+  let line = 1
+  let startLine = 1
+  let depth = 0
+  let text = ''
+  let isInString = false
+  let isEscaped = false
   let array: 'unknown' | 'absent' | 'open' | 'closed' = 'unknown'
 
   function scanOutside(character: string): void {
@@ -16,7 +20,8 @@ export function* readObjects(chunks: Iterable<string>): Generator<Line, void, un
     else if (character === ']' && array === 'open') array = 'closed'
     else if (character === '{' && array !== 'closed') {
       if (array === 'unknown') array = 'absent'
-      ;[depth, startLine] = [1, line]
+      depth = 1
+      startLine = line
     } else throw new HistoryFormatError(line, 'expected an event as a JSON object')
   }
   function scanInside(character: string): void {

@@ -115,8 +115,10 @@ export function checkIsolation(
   const undecided = new Set(
     analysis.problem === undefined ? uncheckedLevels(options) : isolationLevels,
   )
-  const verdictOf = (each: IsolationLevel): IsolationVerdict =>
-    findings.isViolated(each) ? 'violation' : undecided.has(each) ? 'unknown' : 'ok'
+  function verdictOf(each: IsolationLevel): IsolationVerdict {
+    if (findings.isViolated(each)) return 'violation'
+    return undecided.has(each) ? 'unknown' : 'ok'
+  }
   const levels = Object.fromEntries(isolationLevels.map((each) => [each, verdictOf(each)]))
   return {
     model,
@@ -222,7 +224,8 @@ function infer(
 
 function withOrders(history: readonly Transaction[], explain: Explain): Explain {
   return (source, target, kind) => {
-    const [first, second] = [nameText(source), nameText(target)]
+    const first = nameText(source)
+    const second = nameText(target)
     if (kind === processOrder) {
       return `process ${history[source]?.process} did ${first} before ${second}`
     }

@@ -200,7 +200,8 @@ function addCycle(
 ): void {
   const kinds: number[] = []
   const edges = cycle.map((hop): CycleEdge => {
-    const [source, target] = [origin[hop.source] ?? 0, origin[hop.target] ?? 0]
+    const source = origin[hop.source] ?? 0
+    const target = origin[hop.target] ?? 0
     for (const kind of [ww, wr, hop.kind]) {
       const words = explain(source, target, kind)
       if (words === undefined) continue

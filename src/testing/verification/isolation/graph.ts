@@ -174,7 +174,8 @@ export function cyclicSubgraph(graph: Graph, component: Int32Array, budget: Budg
       kinds.push(graph.kinds[edge] ?? 0)
     }
   }
-  const [from, to] = [Int32Array.from(sources), Int32Array.from(targets)]
+  const from = Int32Array.from(sources)
+  const to = Int32Array.from(targets)
   const part = compact(transactions, origin.length, from.length, from, to, Uint8Array.from(kinds))
   return { graph: part, origin: Int32Array.from(origin) }
 }

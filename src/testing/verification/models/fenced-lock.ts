@@ -28,19 +28,25 @@ export interface FencedLockOptions {
   readonly expires?: boolean
 }
 
+const holderHashes = { someone: 2, nobody: 3 }
+
 /** The model of a lock with fencing tokens, and of the resource that compares them. */
 export function fencedLock({
   expires = true,
 }: FencedLockOptions = {}): Model<FencedLockState, FencedLockInput, FencedLockOutput> {
+  // Each step returns the next state, or `undefined` if it is impossible. An output is `undefined` if the call's end is unknown.
   function applyAcquire(
     state: FencedLockState,
     output: FencedLockOutput | undefined,
   ): FencedLockState | undefined {
-    const held = state.holder !== 'nobody'
-    if (output === null || output === false) return held ? state : undefined
-    if (held && !expires) return output === undefined ? state : undefined
+    const isHeld = state.holder !== 'nobody'
+    const wasRefused = output === null || output === false
+    if (wasRefused) return isHeld ? state : undefined
+    // Only an expiry could have freed the lock. A call with an unknown end may have been refused.
+    if (isHeld && !expires) return output === undefined ? state : undefined
     if (typeof output !== 'bigint') return { ...state, holder: 'someone' }
-    return output > state.given ? { ...state, holder: output, given: output } : undefined
+    if (output <= state.given) return undefined
+    return { ...state, holder: output, given: output }
   }
 
   function applyRelease(
@@ -48,11 +54,12 @@ export function fencedLock({
     token: bigint,
     output: FencedLockOutput | undefined,
   ): FencedLockState | undefined {
-    const holds = state.holder === token || (state.holder === 'someone' && token > state.given)
+    const isNewToken = token > state.given
+    const holds = state.holder === token || (state.holder === 'someone' && isNewToken)
+    // The holder is refused only after an expiry.
     if (output === false) return holds && !expires ? undefined : state
-    if (holds)
-      return { ...state, holder: 'nobody', given: token > state.given ? token : state.given }
-    return output === undefined ? state : undefined
+    if (!holds) return output === undefined ? state : undefined
+    return { ...state, holder: 'nobody', given: isNewToken ? token : state.given }
   }
 
   return {
@@ -69,7 +76,7 @@ export function fencedLock({
     equal: (a, b) => a.holder === b.holder && a.given === b.given && a.seen === b.seen,
     hash: ({ holder, given, seen }) =>
       mixBits(Number(BigInt.asIntN(32, given)) ^ Math.imul(Number(BigInt.asIntN(32, seen)), 31)) ^
-      (typeof holder === 'bigint' ? 1 : holder === 'someone' ? 2 : 3),
+      (typeof holder === 'bigint' ? 1 : holderHashes[holder]),
     describe(input, output) {
       if (input.type === 'acquire') return `acquire → ${formatValue(output)}`
       return `${input.type} with ${input.token} → ${formatValue(output)}`
