@@ -28,7 +28,6 @@ export const responseTimeoutMs = 4_000
 const probeAfterMs = 2_500
 const loginsMax = 2
 
-/** @param first The index of the first server to use, which spreads clients over the servers. */
 export class Failover {
   readonly gateway: Gateway
   readonly serversCount: number
@@ -37,10 +36,12 @@ export class Failover {
   readonly #user: string | undefined
   readonly #password: string | undefined
   readonly #outage: Outage
+  /** The number of failovers, counted from the index of the first server. */
   #moves: number
   #isClosed = false
   #replyCount = 0
   #login: Promise<string | undefined> | undefined
+  /** The token of the last login. */
   #issued: string | undefined
   #isLoggedIn = false
   /** The method that was last denied. Calls that need no permission still succeed, and must not end the reported outage. */
@@ -48,6 +49,7 @@ export class Failover {
   #probe: Timer | undefined
   readonly #streams = new Set<() => void>()
 
+  /** @param first The index of the first server to use, which spreads clients over the servers. */
   constructor(
     timers: Timers,
     first: number,
@@ -56,12 +58,12 @@ export class Failover {
     { user, password, outage }: Credentials & { readonly outage: Outage },
   ) {
     this.#timers = timers
-    this.gateway = gateway
     this.#servers = servers
     this.#user = user
     this.#password = password
     this.#outage = outage
     this.#moves = first
+    this.gateway = gateway
     this.serversCount = servers.length
   }
 
@@ -140,63 +142,73 @@ export class Failover {
 
   async #send(call: Call, withToken: boolean): Promise<object> {
     const { method, body, timeoutMs = responseTimeoutMs, repeatable = false } = call
-    for (let tries = 1, logins = 0; ; ) {
+    let tries = 1
+    let logins = 0
+    for (;;) {
       if (this.#isClosed) throw new ClosedError('the etcd client was closed')
       const from = this.#moves
-      const authToken = withToken ? await this.token() : undefined
-      const request = { server: this.#serverAt(from), method, body, token: authToken, timeoutMs }
+      const token = withToken ? await this.token() : undefined
+      const request = { server: this.#serverAt(from), method, body, token, timeoutMs }
       const reply = await (withToken
         ? this.gateway.request(request)
         : requestToken(this.gateway, request))
       if ('json' in reply) {
-        this.#replyCount += 1
-        if (method === this.#denied || method.startsWith('kv/')) this.#denied = undefined
-        if (this.#denied === undefined) this.#outage.recovered()
+        this.#onReply(method)
         return reply.json
       }
       if (reply.elsewhere) this.moveFrom(from)
-      if (reply.login && withToken && this.#user !== undefined && logins < loginsMax) {
-        this.forgetToken(authToken)
+
+      const hasStaleToken = reply.login && withToken && this.#user !== undefined
+      if (hasStaleToken && logins < loginsMax) {
+        this.forgetToken(token)
         logins += 1
-      } else if (tries < this.#servers.length && mayRetry(reply, repeatable)) {
-        tries += 1
-      } else {
-        const isDenied = reply.error instanceof ConfigurationError
-        if (isDenied) this.#denied = method
-        if (reply.elsewhere || isDenied) this.#outage.failed(reply.error)
-        throw reply.error
+        continue
       }
+      if (tries < this.#servers.length && mayRetry(reply, repeatable)) {
+        tries += 1
+        continue
+      }
+      const isDenied = reply.error instanceof ConfigurationError
+      if (isDenied) this.#denied = method
+      if (reply.elsewhere || isDenied) this.#outage.failed(reply.error)
+      throw reply.error
     }
+  }
+
+  #onReply(method: Call['method']): void {
+    this.#replyCount += 1
+    if (method === this.#denied || method.startsWith('kv/')) this.#denied = undefined
+    if (this.#denied === undefined) this.#outage.recovered()
   }
 
   #probeLater(): void {
     if (this.#probe !== undefined || this.#streams.size === 0 || this.#isClosed) return
-    const before = this.#replyCount
-    const checkHealth = async (): Promise<void> => {
-      const from = this.#moves
-      if (this.#replyCount === before) {
-        const request = {
-          server: this.#serverAt(from),
-          method: 'maintenance/status',
-          body: {},
-        } as const
-        const authToken = await this.token().catch(() => undefined) // `send` has reported it
-        const reply = await this.gateway.request({
-          ...request,
-          token: authToken,
-          timeoutMs: responseTimeoutMs,
-        })
-        if ('error' in reply && reply.elsewhere) {
-          this.#outage.failed(reply.error)
-          this.moveFrom(from)
-        } else if (this.#denied === undefined) this.#outage.recovered()
-      }
+    const repliesBefore = this.#replyCount
+    const probeIfSilent = async (): Promise<void> => {
+      if (this.#replyCount === repliesBefore) await this.#checkHealth()
       this.#probe = undefined
       this.#probeLater()
     }
-    this.#probe = this.#timers.schedule(probeAfterMs, () => void checkHealth(), {
+    this.#probe = this.#timers.schedule(probeAfterMs, () => void probeIfSilent(), {
       background: true,
     })
+  }
+
+  async #checkHealth(): Promise<void> {
+    const { server, moves } = this.current()
+    const token = await this.token().catch(() => undefined) // `#send` has reported it
+    const method = 'maintenance/status'
+    const reply = await this.gateway.request({
+      server,
+      method,
+      body: {},
+      token,
+      timeoutMs: responseTimeoutMs,
+    })
+    if ('error' in reply && reply.elsewhere) {
+      this.#outage.failed(reply.error)
+      this.moveFrom(moves)
+    } else if (this.#denied === undefined) this.#outage.recovered()
   }
 }
 

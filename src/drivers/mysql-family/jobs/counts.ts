@@ -38,7 +38,8 @@ export const invalidateCountStatement = `insert into holdfast_job_count (scope, 
 
 const byStatus = 'holdfast_job force index (holdfast_job_listed) where scope = :scope'
 const bigint = (name: string): string => `cast(:${name} as signed)`
-const [from, to] = [bigint('from'), bigint('to')]
+const from = bigint('from')
+const to = bigint('to')
 const removedBefore = (watermark: string): string =>
   `sum(if(changed < ${watermark} and expires >= ${watermark} + ${removalKeptMs}, jobs, 0))`
 

@@ -32,6 +32,12 @@ import {
   serverIdentity,
 } from './kill-query.ts'
 import { coreConnection, type Mysql2Pool, type Mysql2PoolConnection, queryRows } from './mysql2.ts'
+import {
+  findSessionChanges,
+  type SessionChanges,
+  settingColumns,
+  withSessionSettings,
+} from './session-settings.ts'
 import { type Checkout, withSpareConnections } from './spare-connections.ts'
 
 export interface CheckedConnectionsOptions {
@@ -78,11 +84,7 @@ interface Probe {
   readonly isReadOnly: boolean
   /** Absent behind a proxy that shares its server connections, where a kill could hit another client. */
   readonly thread: ServerThread | undefined
-  /**
-   * The statements that apply the session settings that the driver needs, and restore the user's. Absent if they already
-   * match.
-   */
-  readonly session: readonly [before: string, after: string] | undefined
+  readonly session: SessionChanges | undefined
 }
 
 const interrupted = 1317
@@ -90,11 +92,8 @@ const probeEveryMs = 5_000
 /** The probe timeout for a connection that has responded before. */
 const probeWithinMs = 1_000
 
-const sessionDefaults = { autocommit: '1', sql_safe_updates: '0', completion_type: 'NO_CHAIN' }
 const probeStatement = `select concat(@@read_only) as read_only, concat(@@innodb_read_only) as innodb_read_only,
-  concat(@@autocommit + 0) as autocommit, concat(@@sql_safe_updates + 0) as sql_safe_updates,
-  @@completion_type as completion_type, @@sql_mode as sql_mode,
-  concat(connection_id()) as thread, ${serverIdentity} as server`
+  ${settingColumns}, concat(connection_id()) as thread, ${serverIdentity} as server`
 
 export function createCheckedConnections(
   pool: Mysql2Pool,
@@ -105,7 +104,6 @@ export function createCheckedConnections(
   const killQuery = createQueryKiller(timers, source.takeExtra)
   const inFlight = trackStatements(timers)
   const probes = new WeakMap<object, Probe>()
-  const withCheck = checkFirst(beforeStatement)
   let failures = 0
   let hasConnected = false
   /** A pool for a replica never sees a writable server, and keeps its connections. */
@@ -121,8 +119,10 @@ export function createCheckedConnections(
     const [row = {}] = await awaitResponse(timers, limitMs, request, () => {})
     const isReadOnly = [row.read_only, row.innodb_read_only].some(isOn)
     const id = Number(row.thread)
-    const thread = id === (key.threadId ?? id) ? { id, server: String(row.server) } : undefined
-    const result = { ...start, isReadOnly, thread, session: sessionChanges(row) }
+    // A proxy announces an id of its own.
+    const isDirect = id === (key.threadId ?? id)
+    const thread = isDirect ? { id, server: String(row.server) } : undefined
+    const result = { ...start, isReadOnly, thread, session: findSessionChanges(row) }
     probes.set(key, result)
     hasConnected = true
     hasSeenPrimary ||= !isReadOnly
@@ -146,9 +146,9 @@ export function createCheckedConnections(
       try {
         const lastProbe =
           freshProbe(checkout.connection) ?? (await probe(checkout.connection, withinMs))
-        if (!lastProbe.isReadOnly || (!needsPrimary && (isLast || !hasSeenPrimary))) {
-          return [checkout, lastProbe]
-        }
+        // Another connection may lead to the primary, if there has been one.
+        const acceptsReplica = !needsPrimary && (isLast || !hasSeenPrimary)
+        if (!lastProbe.isReadOnly || acceptsReplica) return [checkout, lastProbe]
         throw new UnavailableError(
           `${product} refused: the server is read-only; expected the primary`,
         )
@@ -235,7 +235,9 @@ export function createCheckedConnections(
     const discard = (): void => {
       isReusable = false
     }
-    const run = withCheck(work, connection, thread !== undefined)
+    const run = (): Promise<Value> =>
+      beforeStatement?.(connection, thread !== undefined)?.then(() => work(connection)) ??
+      work(connection)
     const working = session
       ? withSessionSettings(connection, session, run, discard)
       : callAsync(run, connection)
@@ -247,13 +249,7 @@ export function createCheckedConnections(
         markExpired,
       ).catch((cause: unknown) => {
         if (!isExpired) throw cause
-        // A procedure can also be interrupted after its commit. Closing the connection rolls an open transaction back.
-        const isRolledBack = working.then(
-          () => false,
-          async (error: unknown) =>
-            errnoOf(error) === interrupted &&
-            (options.isAtomic === true || (await isInTransaction(connection).catch(() => false))),
-        )
+        const isRolledBack = wasRolledBack(working, connection, options)
         killing = cancelUntilEnded(
           timers,
           isRolledBack,
@@ -296,15 +292,20 @@ export function createCheckedConnections(
   }
 }
 
-/** @returns a function that puts `check` before the work. */
-function checkFirst(check: CheckedConnectionsOptions['beforeStatement']) {
-  return <Value>(
-    work: (connection: Mysql2PoolConnection) => Promise<Value>,
-    connection: Mysql2PoolConnection,
-    isDirect: boolean,
-  ): typeof work =>
-    () =>
-      check?.(connection, isDirect)?.then(() => work(connection)) ?? work(connection)
+/** Resolves when the statement ends. A procedure can also be interrupted after its commit. */
+async function wasRolledBack(
+  working: Promise<unknown>,
+  connection: Mysql2PoolConnection,
+  { isAtomic }: StatementOptions,
+): Promise<boolean> {
+  try {
+    await working
+    return false
+  } catch (error) {
+    if (errnoOf(error) !== interrupted) return false
+    // Closing the connection rolls an open transaction back.
+    return isAtomic === true || (await isInTransaction(connection).catch(() => false))
+  }
 }
 
 /** Turns the synchronous exceptions that mysql2 throws for some arguments into rejections. */
@@ -314,32 +315,3 @@ const callAsync = async <Value>(
 ): Promise<Value> => work(connection)
 
 const isOn = (value: unknown): boolean => !['0', 'OFF'].includes(String(value))
-
-function sessionChanges(row: Readonly<Record<string, unknown>>): Probe['session'] {
-  const changed = Object.entries(sessionDefaults).filter(
-    ([name, value]) => String(row[name]) !== value,
-  )
-  // This mode of MariaDB also turns empty parameters into NULL.
-  const modes = String(row.sql_mode).split(',')
-  const kept = modes.filter((mode) => mode !== 'EMPTY_STRING_IS_NULL')
-  if (kept.length < modes.length) changed.push(['sql_mode', kept.length > 0 ? `'${kept}'` : '0'])
-  if (changed.length === 0) return undefined
-  return [
-    `set ${changed.map(([name, value]) => `${name} = ${value}`)}`,
-    `set ${changed.map(([name]) => `${name} = ${/^\d$/.test(String(row[name])) ? row[name] : `'${row[name]}'`}`)}`,
-  ]
-}
-
-async function withSessionSettings<Value>(
-  connection: Mysql2PoolConnection,
-  [before, after]: NonNullable<Probe['session']>,
-  work: (connection: Mysql2PoolConnection) => Promise<Value>,
-  discard: () => void,
-): Promise<Value> {
-  await queryRows(connection, before)
-  try {
-    return await work(connection)
-  } finally {
-    await queryRows(connection, after).catch(discard)
-  }
-}

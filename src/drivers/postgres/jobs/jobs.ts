@@ -41,12 +41,11 @@ import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { postgresJobAdmin, type Query } from './admin.ts'
 import { createJobCounter } from './counts/counts.ts'
-import { encodeJobs, parseAddResults } from './encoding.ts'
+import { encodeJobs, parseAddResults, type ScopeOf } from './encoding.ts'
 import {
   ExchangeCall,
   type PostgresExchangeResult,
   parseAppendResult,
-  type ScopeOf,
   toAppendValues,
 } from './exchange-call.ts'
 import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './notifier.ts'

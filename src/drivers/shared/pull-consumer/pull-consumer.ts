@@ -4,6 +4,7 @@
  *
  * Only one exchange is in flight at a time. Settlements made meanwhile go into the next one.
  */
+
 import { errorText } from '../../../core/errors/describe-error.ts'
 import { outcomeOf } from '../../../core/errors/errors.ts'
 import { requireInteger } from '../../../core/options/arguments.ts'
@@ -16,11 +17,14 @@ import type {
   Settlement,
 } from '../../../core/ports/queue-store.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'
-import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Clock, Timer, Timers } from '../../../core/runtime/clock.ts'
+import type { Notifier } from '../../../core/runtime/notifier.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
+import type { RandomSource } from '../../../core/runtime/random.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { requireReceive, requireSettlement } from '../queue-arguments.ts'
+import type { Handover } from './handover.ts'
 import { createHandover } from './handover.ts'
 import { largeMessages } from './large-messages.ts'
 
@@ -109,30 +113,87 @@ function shareTickEnd(defer: Runtime['timers']['defer']): () => Promise<void> {
   }
 }
 
-export function createPullConsumer(source: PullSource, options: PullConsumerOptions): Inflow {
-  requireReceive(options, options.capabilities)
-  const { runtime, ttlMs, receiver, closed, outage, takeLimit } = options
-  const { clock, timers, random } = runtime
-  const { defer } = timers
-  const inFlight = new Map<string, InFlight>()
-  const changed = notifier(timers)
-  const handover = createHandover(runtime, changed.notify)
-  const idleWait = new AbortController()
-  let { inFlightMax } = options
-  let pending: PendingSettlement[] = []
-  let postponed: PendingSettlement[] = []
-  let isStopping = false
-  let isWaiting = false
+export class PullConsumer implements Inflow {
+  readonly #source: PullSource
+  readonly #options: PullConsumerOptions
+  readonly #clock: Clock
+  readonly #timers: Timers
+  readonly #random: RandomSource
+  readonly #inFlight = new Map<string, InFlight>()
+  readonly #changed: Notifier
+  readonly #handover: Handover
+  readonly #idleWait = new AbortController()
+  #inFlightMax: number
+  /** Settlements for the next exchange. They stay here until one has succeeded. */
+  #pending: PendingSettlement[] = []
+  #postponed: PendingSettlement[] = []
+  #isStopping = false
+  #isWaiting = false
   /** The last exchange asked for nothing, because the messages in flight fill the consumer's memory. */
-  let isMemoryFull = false
-  let failures = 0
-  let pollAtMs = Number.POSITIVE_INFINITY
-  let validUntilMs = 0
-  let deadline: Timer | undefined
-  const endOfTick = shareTickEnd(defer)
+  #isMemoryFull = false
+  #failures = 0
+  #pollAtMs = Number.POSITIVE_INFINITY
+  /** The end of the consumer's lease, by the local clock. */
+  #validUntilMs = 0
+  #deadline: Timer | undefined
+  readonly #endOfTick: () => Promise<void>
+  /** Resolves when the consumer has left. */
+  readonly ended: Promise<void>
 
-  function markInFlight(state: 'lost' | 'gone'): void {
-    for (const [receipt, entry] of inFlight) {
+  constructor(source: PullSource, options: PullConsumerOptions) {
+    this.#source = source
+    this.#options = options
+    requireReceive(options, options.capabilities)
+    const { runtime } = options
+    const { timers } = runtime
+    this.#clock = runtime.clock
+    this.#timers = timers
+    this.#random = runtime.random
+    this.#changed = notifier(timers)
+    this.#handover = createHandover(runtime, this.#changed.notify)
+    this.#inFlightMax = options.inFlightMax
+    this.#endOfTick = shareTickEnd(timers.defer)
+    this.ended = new Promise<void>((resolve) => timers.defer(() => void this.#run().then(resolve)))
+  }
+
+  async settle(receipt: string, settlement: Settlement): Promise<'settled' | 'lost'> {
+    const { closed } = this.#options
+    requireSettlement(settlement, this.#options.capabilities)
+    const entry = this.#inFlight.get(receipt)
+    if (entry === undefined || entry.isSettling) return 'lost'
+    entry.isSettling = true
+    if (entry.state === 'gone' || closed.aborted) {
+      this.#inFlight.delete(receipt)
+      this.#changed.notify()
+      return 'lost'
+    }
+    return new Promise((resolve) => {
+      const { delivery } = entry
+      this.#pending.push({
+        delivery,
+        settlement: this.#handover.settlementFor(delivery.message.id, settlement),
+        resolve,
+      })
+      this.#changed.notify()
+    })
+  }
+
+  limit(count: number): void {
+    requireInteger('count', count, 1, this.#options.inFlightMax)
+    if (count > this.#inFlightMax) this.#changed.notify()
+    this.#inFlightMax = count
+  }
+
+  stop(): Promise<void> {
+    this.#isStopping = true
+    this.#idleWait.abort()
+    this.#changed.notify()
+    return this.ended
+  }
+
+  #markInFlight(state: 'lost' | 'gone'): void {
+    const { receiver } = this.#options
+    for (const [receipt, entry] of this.#inFlight) {
       const shouldNotify = entry.state === 'held' && !entry.isSettling
       if (entry.state !== 'gone') entry.state = state
       if (shouldNotify) receiver.lost(receipt)
@@ -140,187 +201,169 @@ export function createPullConsumer(source: PullSource, options: PullConsumerOpti
   }
 
   /** The lease expires by the local clock, whether or not the engine is reachable. */
-  function watchDeadline(): void {
-    if (deadline !== undefined || inFlight.size === 0) return
+  #watchDeadline(): void {
+    if (this.#deadline !== undefined || this.#inFlight.size === 0) return
     const check = (): void => {
-      deadline = undefined
-      if (clock.monotonicMs() >= validUntilMs) markInFlight('lost')
-      else watchDeadline()
+      this.#deadline = undefined
+      if (this.#clock.monotonicMs() >= this.#validUntilMs) this.#markInFlight('lost')
+      else this.#watchDeadline()
     }
-    deadline = timers.schedule(Math.max(0, validUntilMs - clock.monotonicMs()), check)
+    this.#deadline = this.#timers.schedule(
+      Math.max(0, this.#validUntilMs - this.#clock.monotonicMs()),
+      check,
+    )
   }
 
-  function accept(deliveries: readonly Delivery[]): void {
+  #accept(deliveries: readonly Delivery[]): void {
+    const { receiver } = this.#options
     // A process that was paused may read a response whose messages others have finished since.
-    const isLate = isStopping || clock.monotonicMs() >= validUntilMs
+    const isLate = this.#isStopping || this.#clock.monotonicMs() >= this.#validUntilMs
     for (const delivery of deliveries) {
-      inFlight.set(delivery.receipt, { delivery, state: 'held', isSettling: isLate })
+      this.#inFlight.set(delivery.receipt, { delivery, state: 'held', isSettling: isLate })
       if (!isLate) continue
       // No handler has started, so the attempt does not count.
       const settlement = { outcome: 'retry', delayMs: 0, counts: false } as const
-      pending.push({
+      this.#pending.push({
         delivery,
         settlement,
         resolve: (result) => void Promise.resolve(result).catch(() => {}),
       })
     }
-    watchDeadline()
+    this.#watchDeadline()
     if (isLate) return
     for (const delivery of deliveries) receiver.delivered(delivery)
   }
 
   /** @returns how many messages to take. */
-  function reserve(held: number): number {
-    const isTaking = !isStopping && !handover.isPaused()
-    const free = isTaking ? Math.max(0, Math.min(exchangeMax, inFlightMax - held)) : 0
+  #reserve(held: number): number {
+    const { takeLimit } = this.#options
+    const isTaking = !this.#isStopping && !this.#handover.isPaused()
+    const free = isTaking ? Math.max(0, Math.min(exchangeMax, this.#inFlightMax - held)) : 0
     const take = takeLimit?.reserve({ free, inFlight: held, responseSizeMax }) ?? free
-    isMemoryFull = take === 0 && free > 0
+    this.#isMemoryFull = take === 0 && free > 0
     return take
   }
 
   /** @returns whether another exchange should follow at once. */
-  async function exchange(): Promise<boolean> {
-    const settlements = pending.slice(0, exchangeMax)
-    const take = reserve(inFlight.size - settlements.length)
-    const sentMs = clock.monotonicMs()
-    if (pollAtMs <= sentMs) pollAtMs = Number.POSITIVE_INFINITY
-    const heldCount = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
-    const request = source.exchange({ settlements, take, inFlight: heldCount })
+  async #exchange(): Promise<boolean> {
+    const { outage, takeLimit, ttlMs } = this.#options
+    const settlements = this.#pending.slice(0, exchangeMax)
+    const take = this.#reserve(this.#inFlight.size - settlements.length)
+    const sentMs = this.#clock.monotonicMs()
+    if (this.#pollAtMs <= sentMs) this.#pollAtMs = Number.POSITIVE_INFINITY
+    const heldCount = [...this.#inFlight.values()].filter(({ state }) => state !== 'gone').length
+    const request = this.#source.exchange({ settlements, take, inFlight: heldCount })
     const result = await (outage?.watch(request) ?? request)
     takeLimit?.release()
-    failures = 0
+    this.#failures = 0
     outage?.recovered()
     if (!result.isAlive) {
-      dropAll()
+      this.#dropAll()
       return true
     }
-    pending = pending.slice(settlements.length)
+    this.#pending = this.#pending.slice(settlements.length)
     for (const entry of settlements) {
-      if (result.postponed?.includes(entry)) postpone(entry)
-      else if (result.refused?.has(entry)) finish(entry, Promise.reject(result.refused.get(entry)))
-      else finish(entry, 'settled')
+      if (result.postponed?.includes(entry)) this.#postpone(entry)
+      else if (result.refused?.has(entry))
+        this.#finish(entry, Promise.reject(result.refused.get(entry)))
+      else this.#finish(entry, 'settled')
     }
-    validUntilMs = sentMs + ttlMs * (1 - leaseMargin)
-    if (result.pollInMs !== undefined) pollAtMs = clock.monotonicMs() + result.pollInMs
-    accept(result.deliveries)
-    const isFull = inFlight.size >= inFlightMax
-    return pending.length > 0 || (take > 0 && result.deliveries.length >= take && !isFull)
+    this.#validUntilMs = sentMs + ttlMs * (1 - leaseMargin)
+    if (result.pollInMs !== undefined) this.#pollAtMs = this.#clock.monotonicMs() + result.pollInMs
+    this.#accept(result.deliveries)
+    const isFull = this.#inFlight.size >= this.#inFlightMax
+    return this.#pending.length > 0 || (take > 0 && result.deliveries.length >= take && !isFull)
   }
 
-  function postpone(entry: PendingSettlement): void {
-    postponed.push(entry)
+  #postpone(entry: PendingSettlement): void {
+    this.#postponed.push(entry)
     // The first entry has started the timer.
-    if (postponed.length > 1) return
-    timers.schedule(postponeMs, () => {
-      pending = pending.concat(postponed)
-      postponed = []
-      changed.notify()
+    if (this.#postponed.length > 1) return
+    this.#timers.schedule(postponeMs, () => {
+      this.#pending = this.#pending.concat(this.#postponed)
+      this.#postponed = []
+      this.#changed.notify()
     })
   }
 
-  function dropAll(): void {
-    markInFlight('gone')
-    for (const entry of [...pending, ...postponed]) finish(entry, 'lost')
-    pending = []
-    postponed = []
+  #dropAll(): void {
+    this.#markInFlight('gone')
+    for (const entry of [...this.#pending, ...this.#postponed]) this.#finish(entry, 'lost')
+    this.#pending = []
+    this.#postponed = []
   }
 
   /** If the lease expires during an outage, pending settlements resolve as `lost` instead of waiting for ever. */
-  function abandonIfExpired(): void {
-    if (inFlight.size === 0 || clock.monotonicMs() < validUntilMs) return
-    source.abandon()
-    dropAll()
+  #abandonIfExpired(): void {
+    if (this.#inFlight.size === 0 || this.#clock.monotonicMs() < this.#validUntilMs) return
+    this.#source.abandon()
+    this.#dropAll()
   }
 
-  function finish({ delivery, resolve }: PendingSettlement, result: SettleResult): void {
-    inFlight.delete(delivery.receipt)
+  #finish({ delivery, resolve }: PendingSettlement, result: SettleResult): void {
+    this.#inFlight.delete(delivery.receipt)
     resolve(result)
   }
 
-  function waitForWork(): void {
-    if (isWaiting || isStopping || handover.isPaused()) return
-    if (isMemoryFull || inFlight.size >= inFlightMax) return
-    isWaiting = true
+  #waitForWork(): void {
+    const { ttlMs } = this.#options
+    if (this.#isWaiting || this.#isStopping || this.#handover.isPaused()) return
+    if (this.#isMemoryFull || this.#inFlight.size >= this.#inFlightMax) return
+    this.#isWaiting = true
     const maxMs = Math.min(idleWaitMsMax, ttlMs)
     const onWake = (): void => {
-      isWaiting = false
-      changed.notify()
+      this.#isWaiting = false
+      this.#changed.notify()
     }
     // Without wake-ups it polls, and the next exchange reports an engine that is down.
-    source.waitForWork(maxMs, idleWait.signal).then(onWake, () => {
-      const pause = sleep(timers, backoff.capMs, { signal: idleWait.signal, background: true })
+    this.#source.waitForWork(maxMs, this.#idleWait.signal).then(onWake, () => {
+      const pause = sleep(this.#timers, backoff.capMs, {
+        signal: this.#idleWait.signal,
+        background: true,
+      })
       pause.then(onWake, onWake)
     })
   }
 
-  async function run(): Promise<void> {
+  async #run(): Promise<void> {
+    const { closed, takeLimit, runtime, outage, ttlMs } = this.#options
     while (!closed.aborted) {
-      changed.clear()
+      this.#changed.clear()
       try {
-        if (await exchange()) continue
+        if (await this.#exchange()) continue
       } catch (error) {
         takeLimit?.release()
         if (outcomeOf(error) === 'invalid') runtime.probe.note('exchange refused', errorText(error))
-        failures += 1
-        abandonIfExpired()
-        if (isStopping && inFlight.size === 0) break
-        const pauseMs = backoffMs(backoff, random, 'exchange', failures)
+        this.#failures += 1
+        this.#abandonIfExpired()
+        if (this.#isStopping && this.#inFlight.size === 0) break
+        const pauseMs = backoffMs(backoff, this.#random, 'exchange', this.#failures)
         if (!closed.aborted) outage?.failed(error, { retryMs: Math.round(pauseMs) })
-        await sleep(timers, pauseMs, { signal: closed }).catch(() => {})
+        await sleep(this.#timers, pauseMs, { signal: closed }).catch(() => {})
         continue
       }
-      if (isStopping && inFlight.size === 0) break
-      waitForWork()
-      const heartbeatAtMs = inFlight.size > 0 ? clock.monotonicMs() + ttlMs / 4 : pollAtMs
-      const dueInMs = Math.max(0, Math.min(heartbeatAtMs, pollAtMs) - clock.monotonicMs())
+      if (this.#isStopping && this.#inFlight.size === 0) break
+      this.#waitForWork()
+      const heartbeatAtMs =
+        this.#inFlight.size > 0 ? this.#clock.monotonicMs() + ttlMs / 4 : this.#pollAtMs
+      const dueInMs = Math.max(
+        0,
+        Math.min(heartbeatAtMs, this.#pollAtMs) - this.#clock.monotonicMs(),
+      )
       const timeoutMs = Math.min(dueInMs, exchangeGapMsMax)
       // Handlers start at the end of this tick. Those that finish at once are then settled in the same tick.
-      if (inFlight.size > 0) void endOfTick()
-      await changed.wait({ timeoutMs, signal: closed, background: dueInMs === Infinity })
-      await endOfTick()
+      if (this.#inFlight.size > 0) void this.#endOfTick()
+      await this.#changed.wait({ timeoutMs, signal: closed, background: dueInMs === Infinity })
+      await this.#endOfTick()
     }
-    await end()
+    await this.#end()
   }
 
-  async function end(): Promise<void> {
-    idleWait.abort()
-    deadline?.cancel()
-    if (closed.aborted) dropAll()
-    await source.leave().catch(() => {}) // otherwise the lease expires
-  }
-
-  const ended = new Promise<void>((resolve) => defer(() => void run().then(resolve)))
-  return {
-    async settle(receipt, settlement) {
-      requireSettlement(settlement, options.capabilities)
-      const entry = inFlight.get(receipt)
-      if (entry === undefined || entry.isSettling) return 'lost'
-      entry.isSettling = true
-      if (entry.state === 'gone' || closed.aborted) {
-        inFlight.delete(receipt)
-        changed.notify()
-        return 'lost'
-      }
-      return new Promise((resolve) => {
-        const { delivery } = entry
-        pending.push({
-          delivery,
-          settlement: handover.settlementFor(delivery.message.id, settlement),
-          resolve,
-        })
-        changed.notify()
-      })
-    },
-    limit(count) {
-      requireInteger('count', count, 1, options.inFlightMax)
-      if (count > inFlightMax) changed.notify()
-      inFlightMax = count
-    },
-    stop() {
-      isStopping = true
-      idleWait.abort()
-      changed.notify()
-      return ended
-    },
+  async #end(): Promise<void> {
+    const { closed } = this.#options
+    this.#idleWait.abort()
+    this.#deadline?.cancel()
+    if (closed.aborted) this.#dropAll()
+    await this.#source.leave().catch(() => {}) // otherwise the lease expires
   }
 }

@@ -12,7 +12,7 @@ import type {
 } from '../../../core/ports/queue-store.ts'
 import { sharedAbortController } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
-import { createPullConsumer, type PullSource } from './pull-consumer.ts'
+import { PullConsumer, type PullSource } from './pull-consumer.ts'
 
 export interface ClosableQueueStore extends QueueStore {
   /** Ends all consumers at once. Their in-flight messages are reported as lost and requeued. The client stays open. */
@@ -35,17 +35,7 @@ export function openPullConsumers(options: {
   return {
     open(source, { inFlightMax, ttlMs, outage, takeLimit }, receiver) {
       if (closed.signal.aborted) throw new ClosedError('the queues were closed')
-      let resolveLeft = (): void => {}
-      const left = new Promise<void>((resolve) => {
-        resolveLeft = resolve
-      })
-      const leave = (): Promise<void> =>
-        source.leave().finally(() => {
-          departures.delete(left)
-          resolveLeft()
-        })
-      const trackedSource = { ...source, leave }
-      const consumer = createPullConsumer(trackedSource, {
+      const consumer = new PullConsumer(source, {
         ...options,
         inFlightMax,
         ttlMs,
@@ -54,8 +44,14 @@ export function openPullConsumers(options: {
         receiver,
         closed: closed.signal,
       })
-      departures.add(left)
-      return consumer
+      departures.add(consumer.ended)
+      void consumer.ended.then(() => departures.delete(consumer.ended))
+      // Wrappers of the port copy its methods.
+      return {
+        settle: (receipt, settlement) => consumer.settle(receipt, settlement),
+        limit: (count) => consumer.limit(count),
+        stop: () => consumer.stop(),
+      }
     },
     async close() {
       closed.abort()

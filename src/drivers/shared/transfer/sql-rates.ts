@@ -11,44 +11,73 @@ const pageSize = 1_000
 /** Postgres takes a row for a window if it ends up to this long after two periods. */
 const postgresSlackMs = 1_000
 
-export function sqlRates(store: SqlStore): RateTransfer {
-  const { dialect, namespace } = store
-  const isSqlite = dialect === 'sqlite'
-  const isPostgres = dialect === 'postgres'
-  const [key, previous] = dialect === 'mysql' ? ['name', 'earlier'] : ['key', 'previous']
-  const ends = isPostgres ? 'ends' : 'ends_ms'
-  const prefix = isSqlite ? '' : scopeOf(namespace, '')
-  const where = `${key} > ? and ${isSqlite ? 'namespace = ?' : `${key} < ?`}`
-  const bound = isSqlite ? namespace : prefixRange(prefix)[1]
-  const select = `select ${key} as id, at_ms, used, ${previous} as earlier, every_ms,
-    ${isPostgres ? 'round(extract(epoch from ends) * 1000)' : ends} as end_ms
-    from holdfast_rate where ${where} order by ${key} limit ${pageSize}`
+/** How the table differs between the dialects. */
+const layouts = {
+  sqlite: {
+    key: 'key',
+    previous: 'previous',
+    ends: 'ends_ms',
+    readEnds: 'ends_ms',
+    writeEnds: '?',
+    slackMs: 0,
+  },
+  mysql: {
+    key: 'name',
+    previous: 'earlier',
+    ends: 'ends_ms',
+    readEnds: 'ends_ms',
+    writeEnds: '?',
+    slackMs: 0,
+  },
+  postgres: {
+    key: 'key',
+    previous: 'previous',
+    ends: 'ends',
+    readEnds: 'round(extract(epoch from ends) * 1000)',
+    writeEnds: "timestamptz 'epoch' + interval '1 ms' * ?",
+    slackMs: postgresSlackMs,
+  },
+} as const
+
+/** Of two rows for one key, the one that ends later stays. */
+function upsertSql(dialect: SqlStore['dialect'], count: number): string {
+  const { key, previous, ends, writeEnds } = layouts[dialect]
   // MySQL assigns in this order, so the column that decides comes last.
   const columns = ['at_ms', 'used', previous, 'every_ms', ends]
-  const tuple = `(?, ?, ?, ?, ?, ${isPostgres ? "timestamptz 'epoch' + interval '1 ms' * ?" : '?'}${isSqlite ? ', ?, 0' : ''})`
-  const onConflict =
-    dialect === 'mysql'
-      ? `on duplicate key update ${columns.map((one) => `${one} = if(ends_ms < values(ends_ms), values(${one}), ${one})`)}`
-      : `on conflict (${isSqlite ? 'namespace, ' : ''}key) do update set ${columns.map((one) => `${one} = excluded.${one}`)}
-        where holdfast_rate.${ends} < excluded.${ends}`
+  const rows = (more: string): string[] => Array(count).fill(`(?, ?, ?, ?, ?, ${writeEnds}${more})`)
+  if (dialect === 'mysql') {
+    const assignments = columns.map(
+      (one) => `${one} = if(ends_ms < values(ends_ms), values(${one}), ${one})`,
+    )
+    return `insert into holdfast_rate (${key}, ${columns}) values ${rows('')} on duplicate key update ${assignments}`
+  }
+  const update = `do update set ${columns.map((one) => `${one} = excluded.${one}`)} where holdfast_rate.${ends} < excluded.${ends}`
+  if (dialect === 'postgres')
+    return `insert into holdfast_rate (key, ${columns}) values ${rows('')} on conflict (key) ${update}`
+  return `insert into holdfast_rate (key, ${columns}, namespace, allowed) values ${rows(', ?, 0')}
+    on conflict (namespace, key) ${update}`
+}
+
+export function sqlRates(store: SqlStore): RateTransfer {
+  const { dialect, namespace } = store
+  const { key, previous, readEnds, slackMs } = layouts[dialect]
+  // SQLite has a column for the namespace. The servers have it as a prefix of the key.
+  const isSqlite = dialect === 'sqlite'
+  const prefix = isSqlite ? '' : scopeOf(namespace, '')
+  const where = isSqlite ? 'key > ? and namespace = ?' : `${key} > ? and ${key} < ?`
+  const bound = isSqlite ? namespace : prefixRange(prefix)[1]
+  const select = `select ${key} as id, at_ms, used, ${previous} as earlier, every_ms, ${readEnds} as end_ms
+    from holdfast_rate where ${where} order by ${key} limit ${pageSize}`
   return {
     async read(after = '') {
       const rows = await store.queryIfExists('holdfast_rate', select, [prefix + after, bound])
-      const items = rows.map((row) =>
-        toItem(String(row.id).slice(prefix.length), row, isPostgres ? postgresSlackMs : 0),
-      )
+      const items = rows.map((row) => toItem(String(row.id).slice(prefix.length), row, slackMs))
       return { items, next: items[pageSize - 1]?.key }
     },
     async write(items) {
-      await store.change(
-        `insert into holdfast_rate (${key}, ${columns}${isSqlite ? ', namespace, allowed' : ''})
-        values ${items.map(() => tuple)} ${onConflict}`,
-        items.flatMap((item) => [
-          prefix + item.key,
-          ...toColumns(item),
-          ...(isSqlite ? [namespace] : []),
-        ]),
-      )
+      const lastValues = isSqlite ? [namespace] : []
+      const values = items.flatMap((item) => [prefix + item.key, ...toColumns(item), ...lastValues])
+      await store.change(upsertSql(dialect, items.length), values)
     },
     async clear() {
       await deleteRows(store, 'rate', where, [prefix, bound])

@@ -8,7 +8,10 @@
  */
 
 import type { Delivery } from '../../../core/ports/queue-store.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
+import type { Notifier } from '../../../core/runtime/notifier.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
+import type { RandomSource } from '../../../core/runtime/random.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../core/runtime/sql.ts'
 import { largeMessages } from '../../shared/pull-consumer/large-messages.ts'
@@ -47,56 +50,116 @@ const parseReceipt = (receipt: string): number =>
 const mayBeTruncated = ({ length }: readonly Delivery[], take: number): boolean =>
   length === largeMessages.countMax && length < take
 
-export function sqliteConsumer(options: SqliteConsumerOptions): PullSource {
-  const { file, runtime, ttlMs, tick, topic, waiting, readClock, queueId } = options
-  const { clock, random, timers } = runtime
-  const woken = notifier(timers)
-  const held = new Set<number>()
-  // 52 random bits are unique without coordination, and exact as a number.
-  const newId = (): number => Number.parseInt(random.id('queue-consumer').slice(0, 13), 16)
-  let consumerId = newId()
-  let isRegistered = false
-  let deliveryCount = 0
+export class SqliteConsumer implements PullSource {
+  readonly #options: SqliteConsumerOptions
+  readonly #clock: Clock
+  readonly #random: RandomSource
+  readonly #woken: Notifier
+  /** The numbers of the messages that were delivered, and are not settled. */
+  readonly #held = new Set<number>()
+  #consumerId: number
+  #isRegistered = false
+  #deliveryCount = 0
   /** Set when a result was lost, so that the consumer may own messages that it has not received. */
-  let mustReconcile = false
-  let sweepAtMs = 0
-  let waiter: WaitingConsumer | undefined
-  let pendingClaim: Promise<void> | undefined
+  #mustReconcile = false
+  #sweepAtMs = 0
+  #waiter: WaitingConsumer | undefined
+  /** Resolves when the publisher that is claiming for us has its result. */
+  #pendingClaim: Promise<void> | undefined
   /** Claimed for us by a publisher, and not yet delivered. */
-  let prefetched: readonly Delivery[] = []
-  let prefetchedAtMs = 0
-  let stopListening: (() => void) | undefined
+  #prefetched: readonly Delivery[] = []
+  #prefetchedAtMs = 0
+  #stopListening: (() => void) | undefined
 
-  function abandon(): void {
-    consumerId = newId()
-    isRegistered = false
-    mustReconcile = false
-    prefetched = []
-    held.clear()
+  constructor(options: SqliteConsumerOptions) {
+    this.#options = options
+    const { runtime } = options
+    this.#clock = runtime.clock
+    this.#random = runtime.random
+    this.#woken = notifier(runtime.timers)
+    this.#consumerId = this.#newId()
   }
 
-  function toDeliveries(result: SqlResult | undefined): readonly Delivery[] {
+  abandon(): void {
+    this.#consumerId = this.#newId()
+    this.#isRegistered = false
+    this.#mustReconcile = false
+    this.#prefetched = []
+    this.#held.clear()
+  }
+
+  async exchange(request: ExchangeRequest): Promise<ExchangeResponse> {
+    const { queueId, file, topic, ttlMs, tick } = this.#options
+    const queue = await queueId()
+    this.#stopListening ??= file.listen(topic, this.#woken.notify)
+    await this.#stopWaiting()
+    this.#woken.clear()
+    const preclaimed = this.#prefetched
+    this.#prefetched = []
+    const nowMs = this.#clock.monotonicMs()
+    const isFresh =
+      nowMs - this.#prefetchedAtMs < ttlMs * freshTtlFraction && nowMs < this.#sweepAtMs
+    const hasEnough = preclaimed.length > 0 && !mayBeTruncated(preclaimed, request.take)
+    if (isFresh && hasEnough && request.settlements.length === 0) {
+      this.#startWaiting(request.take - preclaimed.length, queue)
+      return { isAlive: true, deliveries: preclaimed }
+    }
+    try {
+      return await new Promise<ExchangeResponse>((resolve, reject) => {
+        tick.exchange(() => void this.#send(queue, request, preclaimed).then(resolve, reject))
+      })
+    } catch (error) {
+      this.#prefetched = preclaimed
+      this.#mustReconcile = true
+      throw error
+    }
+  }
+
+  waitForWork(timeoutMs: number, signal: AbortSignal): Promise<void> {
+    return this.#woken.wait({ timeoutMs, signal, background: true })
+  }
+
+  async leave(): Promise<void> {
+    const { readClock, file, topic } = this.#options
+    await this.#stopWaiting()
+    this.#stopListening?.()
+    if (!this.#isRegistered) return
+    const statements = [
+      advanceCounter(readClock()),
+      ...requeueStatements(this.#consumerId, []),
+      unregisterStatement(this.#consumerId),
+    ]
+    await file.run({ statements, durability: 'relaxed', hints: [topic] })
+  }
+
+  // 52 random bits are unique without coordination, and exact as a number.
+  #newId(): number {
+    return Number.parseInt(this.#random.id('queue-consumer').slice(0, 13), 16)
+  }
+
+  #toDeliveries(result: SqlResult | undefined): readonly Delivery[] {
     return parseClaimed(result).map(({ number, delivery: { message, attempt, publishedAtMs } }) => {
-      held.add(number)
-      deliveryCount += 1
+      this.#held.add(number)
+      this.#deliveryCount += 1
       return {
         message,
         attempt,
         publishedAtMs,
-        receipt: `${consumerId}:${number}:${deliveryCount}`,
+        receipt: `${this.#consumerId}:${number}:${this.#deliveryCount}`,
       }
     })
   }
 
   /** Lets the next publisher claim up to `capacity` messages for this consumer. */
-  function startWaiting(capacity: number, queue: number): void {
+  #startWaiting(capacity: number, queue: number): void {
+    const { ttlMs, waiting } = this.#options
     if (capacity <= 0) return
-    const id = consumerId
+    const id = this.#consumerId
     let resolveClaim = (): void => {}
-    waiter = {
+    this.#waiter = {
       capacity,
-      statements(now) {
-        pendingClaim = new Promise((resolve) => {
+      statements: (now) => {
+        this.#pendingClaim = new Promise((resolve) => {
           resolveClaim = resolve
         })
         const heartbeat = heartbeatStatement({
@@ -104,111 +167,69 @@ export function sqliteConsumer(options: SqliteConsumerOptions): PullSource {
           queue,
           now,
           ttlMs,
-          held: held.size,
+          held: this.#held.size,
           take: capacity,
         })
         return [heartbeat, ...claimStatements(queue, capacity, id)]
       },
-      onClaimed(now, results) {
-        pendingClaim = undefined
-        if (results === undefined) mustReconcile = true
-        else if (id === consumerId) {
-          prefetched = toDeliveries(results[1])
-          prefetchedAtMs = now.monotonicMs
+      onClaimed: (now, results) => {
+        this.#pendingClaim = undefined
+        if (results === undefined) this.#mustReconcile = true
+        else if (id === this.#consumerId) {
+          this.#prefetched = this.#toDeliveries(results[1])
+          this.#prefetchedAtMs = now.monotonicMs
         }
         resolveClaim()
-        woken.notify()
+        this.#woken.notify()
       },
     }
-    waiting.add(waiter)
+    waiting.add(this.#waiter)
   }
 
-  async function stopWaiting(): Promise<void> {
-    if (waiter !== undefined) waiting.delete(waiter)
-    if (pendingClaim !== undefined) await pendingClaim
+  async #stopWaiting(): Promise<void> {
+    const { waiting } = this.#options
+    if (this.#waiter !== undefined) waiting.delete(this.#waiter)
+    if (this.#pendingClaim !== undefined) await this.#pendingClaim
   }
 
-  async function send(
+  async #send(
     queue: number,
     { settlements, take }: ExchangeRequest,
     preclaimed: readonly Delivery[],
   ): Promise<ExchangeResponse> {
+    const { readClock, ttlMs, file, topic } = this.#options
     const now = readClock()
     const capacity = Math.max(0, take - preclaimed.length)
     const { wakes, resultIndex, ...batch } = buildExchangeBatch({
-      consumer: consumerId,
+      consumer: this.#consumerId,
       queue,
       now,
       ttlMs,
       settlements,
       parseReceipt,
       take: capacity,
-      held: held.size - settlements.length,
-      registers: !isRegistered,
-      sweeps: now.monotonicMs >= sweepAtMs,
-      received: mustReconcile ? held : undefined,
+      held: this.#held.size - settlements.length,
+      registers: !this.#isRegistered,
+      sweeps: now.monotonicMs >= this.#sweepAtMs,
+      received: this.#mustReconcile ? this.#held : undefined,
     })
     const { results } = await file.run({ ...batch, hints: wakes ? [topic] : [] })
     if (results[resultIndex.heartbeat]?.changes !== 1) {
-      abandon()
+      this.abandon()
       return { isAlive: false, deliveries: [] }
     }
-    isRegistered = true
-    mustReconcile = false
-    for (const { delivery } of settlements) held.delete(parseReceipt(delivery.receipt))
-    const fetched = take > preclaimed.length ? toDeliveries(results[resultIndex.claim]) : []
+    this.#isRegistered = true
+    this.#mustReconcile = false
+    for (const { delivery } of settlements) this.#held.delete(parseReceipt(delivery.receipt))
+    const fetched = take > preclaimed.length ? this.#toDeliveries(results[resultIndex.claim]) : []
     const sweepInMs = parseNextSweepMs(results.at(-1))
-    sweepAtMs = now.monotonicMs + sweepInMs
+    this.#sweepAtMs = now.monotonicMs + sweepInMs
     const pollInMs = mayBeTruncated(fetched, capacity) ? 0 : sweepInMs
-    startWaiting(capacity - fetched.length, queue)
+    this.#startWaiting(capacity - fetched.length, queue)
     return {
       isAlive: true,
       deliveries: [...preclaimed, ...fetched],
       ...(pollInMs < Number.POSITIVE_INFINITY ? { pollInMs } : {}),
     }
-  }
-
-  return {
-    abandon,
-    async exchange(request) {
-      const queue = await queueId()
-      stopListening ??= file.listen(topic, woken.notify)
-      await stopWaiting()
-      woken.clear()
-      const preclaimed = prefetched
-      prefetched = []
-      const nowMs = clock.monotonicMs()
-      const isFresh = nowMs - prefetchedAtMs < ttlMs * freshTtlFraction && nowMs < sweepAtMs
-      if (
-        preclaimed.length > 0 &&
-        request.settlements.length === 0 &&
-        isFresh &&
-        !mayBeTruncated(preclaimed, request.take)
-      ) {
-        startWaiting(request.take - preclaimed.length, queue)
-        return { isAlive: true, deliveries: preclaimed }
-      }
-      try {
-        return await new Promise<ExchangeResponse>((resolve, reject) => {
-          tick.exchange(() => void send(queue, request, preclaimed).then(resolve, reject))
-        })
-      } catch (error) {
-        prefetched = preclaimed
-        mustReconcile = true
-        throw error
-      }
-    },
-    waitForWork: (timeoutMs, signal) => woken.wait({ timeoutMs, signal, background: true }),
-    async leave() {
-      await stopWaiting()
-      stopListening?.()
-      if (!isRegistered) return
-      const statements = [
-        advanceCounter(readClock()),
-        ...requeueStatements(consumerId, []),
-        unregisterStatement(consumerId),
-      ]
-      await file.run({ statements, durability: 'relaxed', hints: [topic] })
-    },
   }
 }

@@ -29,7 +29,7 @@ import { advanceCounter, createDueClock } from '../due-clock.ts'
 import { hashTopic } from '../topic.ts'
 import { sqliteQueueAdmin } from './admin.ts'
 import { cancelledStatement, cancelStatements } from './cancel.ts'
-import { sqliteConsumer } from './consumer.ts'
+import { SqliteConsumer } from './consumer.ts'
 import { sqliteQueueInspection } from './inspection.ts'
 import { createPublisher, type WaitingConsumer } from './publisher.ts'
 import { parseQueueStats, statsStatement } from './stats.ts'
@@ -136,7 +136,7 @@ export function sqliteQueues(file: SqlFile, options: SqliteQueuesOptions): Closa
     receive(queue, receiveOptions, receiver) {
       requireQueue(queue)
       const { topic, waiting } = getQueue(queue)
-      const consumer = sqliteConsumer({
+      const consumer = new SqliteConsumer({
         file,
         runtime,
         tick,

@@ -6,9 +6,9 @@ import type { Delivery, Inflow, QueueCapabilities } from '../../../../src/core/p
 import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import {
-  createPullConsumer,
   type ExchangeRequest,
   type ExchangeResponse,
+  PullConsumer,
 } from '../../../../src/drivers/shared/pull-consumer/pull-consumer.ts'
 
 const ttlMs = 4_000
@@ -52,7 +52,7 @@ function consuming(
     abandon: () => void events.push('abandoned'),
     leave: async () => void events.push('left'),
   }
-  const consumer: Inflow = createPullConsumer(source, {
+  const consumer: Inflow = new PullConsumer(source, {
     inFlightMax: 2,
     ttlMs,
     runtime,
