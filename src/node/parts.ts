@@ -120,6 +120,15 @@ export function createPartRegistry(
     })
   }
 
+  function requireRoom(kind: string, key: string): void {
+    let sameKind = 0
+    for (const entry of entries.values()) if (entry.kind === kind) sameKind += 1
+    if (sameKind < namesMax) return
+    throw new LimitExceededError(
+      `${key} exceeds the limit of ${namesMax} names for one kind of feature; use a fixed name, and put values from your data in the key`,
+    )
+  }
+
   /** @throws {InvalidArgumentError} the options differ, and the part cannot be replaced. */
   function isReused(key: string, existing: Entry, options: object): boolean {
     const { kind, name } = existing
@@ -152,13 +161,7 @@ export function createPartRegistry(
       if (existing && isReused(key, existing, options))
         return existing.part as ReturnType<typeof create>
       if (isClosed || (stopped && existing)) throw stoppedError(key)
-      let sameKind = 0
-      for (const entry of entries.values()) sameKind += entry.kind === kind ? 1 : 0
-      if (sameKind >= namesMax && existing === undefined) {
-        throw new LimitExceededError(
-          `${key} exceeds the limit of ${namesMax} names for one kind of feature; use a fixed name, and put values from your data in the key`,
-        )
-      }
+      if (existing === undefined) requireRoom(kind, key)
       const dependentKey = `${ruleOf(kind).dependent} "${name}"`
       const earlierDependent = entries.get(dependentKey)
       const part = create()

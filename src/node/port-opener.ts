@@ -110,9 +110,8 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     if (offered.includes('records')) offered.push(...recordPorts)
     const configured = offered.filter((name) => configuredDriver(name) === driver)
     if (configured.some(isRecordPort) && !configured.includes('records')) configured.push('records')
-    return configured.length > 0
-      ? configured
-      : offered.filter((name) => configuredDriver(name) === undefined)
+    if (configured.length > 0) return configured
+    return offered.filter((name) => configuredDriver(name) === undefined)
   }
 
   /** If a driver fails to open, the next call tries again. */
@@ -212,9 +211,10 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     },
     async driverOf(name) {
       requireOpen(name)
-      if (configuredDriver(name) === undefined)
-        return signOfOtherMachines(options, driverPort(name)) ? undefined : getDefaultDriver()
-      return opener.hasEngine(name) ? configuredDriver(name) : undefined
+      const configured = configuredDriver(name)
+      if (configured !== undefined) return opener.hasEngine(name) ? configured : undefined
+      if (signOfOtherMachines(options, driverPort(name))) return undefined
+      return getDefaultDriver()
     },
     async sharedPort(name) {
       requireOpen(name)

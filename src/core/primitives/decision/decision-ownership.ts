@@ -174,11 +174,12 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
         const requests = pendingRequests(from, handledRequestIds)
         return { ...from, stamp, state, requests, owner: undefined, pausedUntilMs }
       },
-      // A request that came in the meantime must not wait for the due time.
-      ({ requests }) =>
-        dueInMs === 0 || requests.length > 0
-          ? { dueInMs: 0, wakes: true }
-          : { dueInMs: dueInMs ?? (records.listDue ? parkedDueMs : 'never') },
+      ({ requests }) => {
+        // A request that came in the meantime must not wait for the due time.
+        if (dueInMs === 0 || requests.length > 0) return { dueInMs: 0, wakes: true }
+        if (dueInMs !== undefined) return { dueInMs }
+        return { dueInMs: records.listDue ? parkedDueMs : 'never' }
+      },
     )
     this.#hasEnded = true
     this.leftForMs = dueInMs
@@ -191,9 +192,9 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
       const sentAtMs = this.#context.runtime.clock.monotonicMs()
       const write = { space: decisionSpace, key: this.key, expected: this.#version }
       const version = await this.#context.records.put({ ...write, ...this.#renewal })
-      if (version === undefined) return !(await this.#reload())
+      if (version === undefined) return this.#onConflict()
       this.#recordWrite(version, this.#document, sentAtMs, true)
-      return true
+      return 'done'
     })
     if (this.requests.length > before) this.#notify()
   }
@@ -217,7 +218,8 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   }
 
   async #writeOrThrow(change: Change, optionsFor: (next: DecisionDocument) => WriteOptions) {
-    if (!(await this.#write(change, optionsFor))) throw this.stopped
+    const isWritten = await this.#write(change, optionsFor)
+    if (!isWritten) throw this.stopped
   }
 
   /**
@@ -245,10 +247,10 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
         this.#version,
         writeOptions,
       )
-      if (written === undefined) return !(await this.#reload())
+      if (written === undefined) return this.#onConflict()
       this.#recordWrite(written.version, written.document, sentAtMs, writeOptions === this.#renewal)
       isReleased = next.owner === undefined
-      return true
+      return 'done'
     })
     return isOwner || isReleased
   }
@@ -256,9 +258,9 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   /**
    * Runs this owner's writes one at a time, because each needs the version of the previous one. It retries a write that
    * conflicted with a new request.
-   * @param attempt returns `false` to be retried.
+   * @returns whether this process is still the owner.
    */
-  async #serializeWrite(attempt: () => Promise<boolean>): Promise<boolean> {
+  async #serializeWrite(attempt: () => Promise<'done' | 'retry'>): Promise<boolean> {
     while (this.#isWriting) {
       await new Promise<void>((resolve) => {
         this.#queue ??= []
@@ -269,7 +271,8 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     this.#isWriting = true
     try {
       for (let conflict = 0; conflict < conflictsMax; conflict += 1) {
-        if (await attempt()) return !this.#hasEnded
+        const result = await attempt()
+        if (result === 'done') return !this.#hasEnded
       }
       throw this.#markLost('met too many conflicting writes')
     } finally {
@@ -299,11 +302,8 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     this.atMs = sentAtMs + ttlMs / 3
   }
 
-  /**
-   * Reloads the version and the requests after a conflict.
-   * @returns `false` if another caller has set the outcome.
-   */
-  async #reload(): Promise<boolean> {
+  /** Reloads the version and the requests. If another caller has set the outcome, nothing is left to write. */
+  async #onConflict(): Promise<'done' | 'retry'> {
     const { runtime, records } = this.#context
     const stored = await withStoreRetries(runtime, () => records.get(decisionSpace, this.key))
     if (stored === undefined) throw this.#markLost('is gone: the record was deleted')
@@ -311,14 +311,14 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     if (latest.status !== 'open' && this.#document.status === 'open') {
       this.#document = latest
       this.#markLost('ended: it was decided by another caller')
-      return false
+      return 'done'
     }
     if (latest.epoch !== this.epoch || latest.owner === undefined) {
       throw this.#markLost(`was taken over by epoch ${latest.epoch}`)
     }
     this.#version = stored.version
     this.#document = { ...this.#document, requests: latest.requests }
-    return true
+    return 'retry'
   }
 
   #markLost(reason: string): LeaseLostError {

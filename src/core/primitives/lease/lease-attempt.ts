@@ -96,7 +96,9 @@ export async function releaseLease(
   let isRepeat = mayBeReleased
   for (let failures = 1; ; failures += 1) {
     try {
-      return (await store.release(lease)).held || (isRepeat ? undefined : false)
+      const { held } = await store.release(lease)
+      if (held) return true
+      return isRepeat ? undefined : false
     } catch (error) {
       isRepeat ||= outcomeOf(error) === 'unknown'
       const pauseMs = backoffMs(releaseBackoff, random, 'lease-release', failures)

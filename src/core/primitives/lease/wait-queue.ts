@@ -82,7 +82,9 @@ export class LeaseWaitQueue {
 
   promote(signal: AbortSignal): void {
     const waiter = this.waiters.toArray().find((one) => one.signal === signal)
-    if (waiter !== undefined && this.waiters.delete(waiter)) this.waiters.unshift(waiter)
+    if (waiter === undefined) return
+    this.waiters.delete(waiter)
+    this.waiters.unshift(waiter)
   }
 
   /** Removes a waiter that was cancelled. */
@@ -171,6 +173,7 @@ export class LeaseWaitQueue {
     )
   }
 
+  /** Whether this process must pause now and then, because its handovers could starve the others. */
   private get yields(): boolean {
     return !this.context.fair && !this.context.store.capabilities.preventsStarvation
   }
@@ -178,7 +181,9 @@ export class LeaseWaitQueue {
   private acquireIfNeeded(): void {
     const { sharing, runtime } = this.context
     if (this.attempt !== undefined || this.waiters.size === 0) return
-    if (this.held > 0 && !sharing?.capacity && !sharing?.shared) return
+    const isExclusive = !sharing?.capacity && !sharing?.shared
+    // Our own holder hands the name over when it releases it.
+    if (isExclusive && this.held > 0) return
     if (this.yields) this.handoverSinceMs = runtime.clock.monotonicMs()
     void this.acquireLoop(this.newAttempt())
   }
@@ -254,8 +259,10 @@ export class LeaseWaitQueue {
       this.held += 1
       this.grants += 1
       const { first } = this.waiters
-      if (first !== undefined && this.remove(first))
+      if (first !== undefined) {
+        this.remove(first)
         first.complete(new ManagedLease(this.context, this, lease, nowMs))
+      }
     }
     this.acquireIfNeeded()
     if (this.attempt === undefined) this.settle(this.timedOut, refuse)
@@ -298,7 +305,10 @@ export class LeaseWaitQueue {
     action: (waiter: LeaseWaiter) => void,
   ): void {
     const sizeBefore = this.waiters.size
-    for (const waiter of waiters ?? []) if (this.remove(waiter)) action(waiter)
+    for (const waiter of waiters ?? []) {
+      const wasWaiting = this.remove(waiter)
+      if (wasWaiting) action(waiter)
+    }
     if (this.waiters.size < sizeBefore) this.cleanUpIfEmpty()
   }
 

@@ -62,8 +62,8 @@ export function typeormRunner(tx: object): AsyncRunner {
   requireOpen(runner)
   const type = typeormType(runner)
   const dialect = parseDialect('TypeORM', type)
-  const convert =
-    type === 'better-sqlite3' ? toSqliteValue : dialect === 'mysql' ? undefined : withoutBigint
+  const forServer = dialect === 'mysql' ? undefined : withoutBigint
+  const convert = type === 'better-sqlite3' ? toSqliteValue : forServer
   const run: Run = async ({ text, values }) => {
     requireOpen(runner)
     const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
