@@ -137,7 +137,7 @@ export function isDiskStalled({ missedDiskChecks }: PaxosState): boolean {
 }
 
 /** Uniform in [0, 1): a hash of the seed and of how many draws there were. */
-export function nextRandom(state: PaxosState): number {
+function nextRandom(state: PaxosState): number {
   let hash = Math.imul(state.options.seed ^ 0x9e3779b9, 0x85ebca6b) + state.draws++
   hash = Math.imul(hash ^ (hash >>> 16), 0x7feb352d)
   hash = Math.imul(hash ^ (hash >>> 15), 0x846ca68b)

@@ -51,7 +51,7 @@ export function resolveSettings(options: RaftOptions): Settings {
   return settings
 }
 
-export function requireId(id: MemberId): void {
+function requireId(id: MemberId): void {
   if (typeof id === 'string' && isMemberId(id)) return
   throw new InvalidArgumentError(`a member's id is "${String(id)}"; expected 1 to 64 characters`)
 }

@@ -35,7 +35,7 @@ export interface BatchRunner {
 }
 
 /** The size of each connection's statement cache. The most recently used half is always kept. */
-export const statementsCachedMax: number = 500
+const statementsCachedMax: number = 500
 
 export function batchRunner(database: SyncDatabase): BatchRunner {
   const prepare = statementCache(database)

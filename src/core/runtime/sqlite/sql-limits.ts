@@ -5,11 +5,11 @@
 import { InvalidArgumentError } from '../../errors/errors.ts'
 import type { SqlBatch, SqlStatement, SqlValue } from '../sql.ts'
 
-export const statementsMax: number = 1_000
-export const hintsMax: number = 64
-export const hintLengthMax: number = 200
+const statementsMax: number = 1_000
+const hintsMax: number = 64
+const hintLengthMax: number = 200
 /** One value; SQLite's own limit is ten times that. */
-export const valueBytesMax: number = 67_108_864
+const valueBytesMax: number = 67_108_864
 
 const int64Max = 2n ** 63n - 1n
 const int64Min = -(2n ** 63n)

@@ -16,7 +16,7 @@ export interface FileReader {
   close(): Promise<void>
 }
 
-export const headBytes = 16_384
+const headBytes = 16_384
 
 /** One character for each byte, so that beginnings can be compared and stored as JSON. */
 export const byteText = (bytes: Uint8Array): string => String.fromCharCode(...bytes)

@@ -78,7 +78,7 @@ const unreachable = (reason: string): Finding => ({
   text: `the server could not be checked: ${reason}`,
 })
 
-export function toFinding(finding: ServerFinding): Finding {
+function toFinding(finding: ServerFinding): Finding {
   const { setting: subject, found, server } = finding
   const fields = { subject, found, ...(server !== undefined && { server }) }
   const text = `${server === undefined ? '' : `${server}: `}${subject}: ${found}`

@@ -3,7 +3,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { networkInterfaces } from 'node:os'
-import { isLoopback } from '../../console/server/index.ts'
+import { isLoopback } from '../../console/server/access.ts'
 
 export type ConsoleToken =
   | { readonly made: false; readonly value: string | undefined }

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Outcome } from '../../../core/errors/errors.ts'
-import type { Access } from '../../console/server/index.ts'
+import type { Access } from '../../console/server/access.ts'
 import type { Supervisor } from './supervisor.ts'
 
 const signals = ['SIGKILL', 'SIGTERM', 'SIGSTOP', 'SIGCONT'] as const

@@ -6,7 +6,7 @@
 import type { SpanRecord } from './span-record.ts'
 
 /** The limit for one trace in one process. Later spans are counted but not kept. */
-export const spansMax = 128
+const spansMax = 128
 
 export interface BufferedTrace {
   readonly traceId: string

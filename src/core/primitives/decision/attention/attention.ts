@@ -5,7 +5,7 @@ import { reservationMs } from '../poller.ts'
 import type { Decision } from '../types.ts'
 
 /** Most severe first. A decision has the first that applies. */
-export const attentions = ['parked', 'abandoned', 'failing', 'old'] as const
+const attentions = ['parked', 'abandoned', 'failing', 'old'] as const
 export type Attention = (typeof attentions)[number]
 
 export interface StepFailure {

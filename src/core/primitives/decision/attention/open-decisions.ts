@@ -32,7 +32,7 @@ export interface OpenDecisions {
   readonly isPartial: boolean
 }
 
-export const openMax = 1_000
+const openMax = 1_000
 
 type Listed = StoredRecord & { readonly dueInMs?: number }
 

@@ -14,7 +14,7 @@
 import { FormatTooNewError } from '../../../errors/errors.ts'
 import { crc32c } from './checksum.ts'
 
-export const formatVersion = 1
+const formatVersion = 1
 export const segmentHeaderBytes = 64
 export const recordHeaderBytes = 32
 /** 2^28 - 1: the length shares 32 bits with the kind. */

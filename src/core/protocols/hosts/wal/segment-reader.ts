@@ -79,7 +79,7 @@ export interface SlidingWindow {
   at(position: number, length: number): Promise<Uint8Array>
 }
 
-export function slidingWindow(file: DiskFile, sizeBytes: number): SlidingWindow {
+function slidingWindow(file: DiskFile, sizeBytes: number): SlidingWindow {
   let start = 0
   let buffer: Uint8Array = new Uint8Array(0)
   return {

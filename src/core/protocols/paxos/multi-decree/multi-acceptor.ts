@@ -55,7 +55,7 @@ function acceptedPage(
   return { entries, end: endOfSlots }
 }
 
-export function byNumber(left: number, right: number): number {
+function byNumber(left: number, right: number): number {
   return left - right
 }
 

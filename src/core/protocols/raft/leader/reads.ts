@@ -100,7 +100,7 @@ export function confirmReads(state: RaftState, lead: Leadership): void {
  * Counted from when the round was sent: whoever answered it did so later, and votes for nobody for an
  * election timeout from then on, by a clock that differs by at most `leaseDrift`.
  */
-export function holdsLease(state: RaftState, lead: Leadership): boolean {
+function holdsLease(state: RaftState, lead: Leadership): boolean {
   const { electionMs, id, leaseDrift } = state.settings
   if (leaseDrift === undefined || lead.leaseGone) return false
   const sentMs = quorumValue(activeConfiguration(state), (member) =>

@@ -16,7 +16,7 @@ const packageUrl =
     moduleUrl ?? '',
   )?.[1]
 
-export const keepExternal: string =
+const keepExternal: string =
   'keep the package "holdfast" external (esbuild: --external:holdfast) and install it next to the bundle'
 
 /** Under this key a bundled program passes `searchPaths()` to its worker threads. */

@@ -43,7 +43,7 @@ function markLost(): void {
 }
 
 /** The browser reconnects by itself, except after a refusal. */
-export function subscribe(): void {
+function subscribe(): void {
   const source = new EventSource(apiUrl('stream'))
   expectView(silentMs)
   source.onmessage = ({ data }) => {

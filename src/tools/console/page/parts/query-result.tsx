@@ -1,7 +1,7 @@
 /**
  * Renders a command's loading state, error or output.
  */
-import type { ComponentChildren, JSX } from 'preact'
+import type { ComponentChildren } from 'preact'
 import type { QueryState } from '../data/commands.ts'
 
 export function QueryResult<Output>(props: {
@@ -11,8 +11,4 @@ export function QueryResult<Output>(props: {
   const { output, error } = props.answer
   if (error !== undefined) return <p class="note bad">{error}</p>
   return output === undefined ? <p class="q">Asking …</p> : props.children(output)
-}
-
-export function Json({ of }: { readonly of: unknown }): JSX.Element {
-  return <pre class="json">{JSON.stringify(of, null, 2)}</pre>
 }

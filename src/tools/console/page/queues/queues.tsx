@@ -153,7 +153,7 @@ function Row(props: {
 }
 
 /** How many messages are worked on, of how many may be at once. */
-export function InFlight({ queue }: { readonly queue: Queue }): JSX.Element {
+function InFlight({ queue }: { readonly queue: Queue }): JSX.Element {
   const slots = queue.consumers.reduce((sum, { concurrency }) => sum + concurrency, 0)
   if (slots === 0) return <>{formatCount(queue.inFlight)}</>
   const inFlight = queue.consumers.reduce((sum, item) => sum + item.inHand, 0)

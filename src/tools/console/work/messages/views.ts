@@ -33,7 +33,7 @@ export const toMessageState = (status: string): MessageState =>
 export const fromDeadLetter = (letter: DeadLetter): MessageView => ({ ...letter, state: 'dead' })
 
 /** The store gives such a letter the reason of the one that parked its key, although it has never been delivered. */
-export const isFollower = ({ state, attempts, message }: MessageView): boolean =>
+const isFollower = ({ state, attempts, message }: MessageView): boolean =>
   state === 'dead' && attempts === 0 && message.key !== undefined
 
 export function toEntry(name: string, view: MessageView): WorkEntry {

@@ -19,7 +19,7 @@ import { crc32c } from '../../wal/checksum.ts'
 
 export const blockBytes = 65_536
 const crcBytes = 4
-export const pieceBytesMax = 262_144
+const pieceBytesMax = 262_144
 /** A snapshot is synced in steps of this size, because one large sync would hold up the log's on the same disk. */
 export const syncEveryBytes: number = 16_777_216
 /** Blocks read or written at once. */

@@ -39,8 +39,8 @@ export interface SqliteThreadClient {
 }
 
 /** The limits for one file in one process. */
-export const waitingBatchesMax: number = 10_000
-export const waitingBytesMax: number = 67_108_864
+const waitingBatchesMax: number = 10_000
+const waitingBytesMax: number = 67_108_864
 
 /** The id of the request that reopens the file in a new thread. No caller awaits its reply. */
 const reopenId = 0

@@ -1,5 +1,0 @@
-export type { Access, AccessOptions } from './access.ts'
-export { createAccess, isLoopback } from './access.ts'
-export type { Console, ConsoleOptions } from './console.ts'
-export { createConsole } from './console.ts'
-export type { ConsoleEvent, ConsoleView, ProcessView, Snapshots } from './view.ts'
