@@ -46,6 +46,14 @@ const onlyInTrials = [
 
 const isLongRun = Boolean(process.env.HOLDFAST_LONG_SEED ?? process.env.HOLDFAST_SEEDS)
 
+/**
+ * Most code of a test runs too briefly to repay V8's optimizing compiler, which otherwise takes a fifth of the processor time.
+ * The flag for its threshold exists only in Node 20. Live tests gain nothing, because a flag voids Node's code cache in each process.
+ */
+const optimizingLess = process.versions.node.startsWith('20.')
+  ? ['--ticks-before-optimization=30', '--max-inlined-bytecode-size-cumulative=200']
+  : []
+
 const timeoutsOf = (ms: number): ViteUserConfig['test'] => ({
   testTimeout: ms,
   hookTimeout: ms,
@@ -107,6 +115,7 @@ const config: ViteUserConfig = defineConfig({
           include: ['tests/**/*.test.ts'],
           exclude: [withRealTime, ...simulations, ...elsewhere],
           ...inVirtualTime,
+          execArgv: optimizingLess,
         },
       },
       {
@@ -118,8 +127,9 @@ const config: ViteUserConfig = defineConfig({
           exclude: [withRealTime, ...onlyInTrials, ...elsewhere],
           ...inVirtualTime,
           setupFiles: [...inVirtualTime.setupFiles, 'scripts/tests/short-stacks.ts'],
-          // Every core has a worker, so parallel collection only adds overhead.
           execArgv: [
+            ...optimizingLess,
+            // Every core has a worker, so parallel collection only adds overhead.
             '--single-threaded-gc',
             '--min-semi-space-size=32',
             '--max-semi-space-size=32',
@@ -146,6 +156,7 @@ const config: ViteUserConfig = defineConfig({
           include: ['tests/**/*.live.test.ts'],
           exclude: elsewhere,
           ...inRealTime,
+          setupFiles: [...inRealTime.setupFiles, 'scripts/tests/engines-in-memory.ts'],
         },
       },
       {

@@ -1,5 +1,6 @@
 /**
  * Temporary files of this process's servers: one folder with data and logs, deleted when the process ends.
+ * It is below `HOLDFAST_ENGINE_DATA`, or the system's temporary folder.
  * Logs stay until then, also those of stopped servers, so that a failed test can still keep them.
  */
 import { chmodSync, chownSync, cpSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs'
@@ -18,8 +19,9 @@ let folderCount = 0
 
 export function openWorkspace(): Workspace {
   if (workspace === undefined) {
+    const parent = process.env.HOLDFAST_ENGINE_DATA ?? tmpdir()
     // Short: a Unix socket's path has at most 107 bytes, and some servers put one beside their data.
-    const folder = mkdtempSync(join(tmpdir(), 'hf-engines-'))
+    const folder = mkdtempSync(join(parent, 'hf-engines-'))
     chmodSync(folder, 0o755) // servers that run as another user must be able to traverse it
     mkdirSync(join(folder, 'logs'))
     workspace = { folder, watchdog: startWatchdog(folder) }

@@ -19,6 +19,9 @@ export interface MysqlServerOptions {
 
 const smallRedoLog = '--innodb-redo-log-capacity=8M'
 
+/** Threads that spin or hand over the log suit many cores and a disk that syncs. Without those they add a quarter to the processor time. */
+const withoutSpinning = { 'innodb-log-writer-threads': 'OFF', 'innodb-sync-spin-loops': '0' }
+
 /** With `skip-name-resolve`, `root@localhost` does not match a TCP connection. */
 const setUp = `create database test;
 create user root@'127.0.0.1';
@@ -33,6 +36,7 @@ export async function mysqlServer(options: MysqlServerOptions = {}): Promise<Eng
   const file = enginePath(engine)
   const port = await freePort()
   const folder = await mysqlData(engine, file)
+  const syncs = options.settings?.['innodb-flush-method'] !== undefined
   const settings = {
     datadir: folder,
     port: String(port),
@@ -49,6 +53,7 @@ export async function mysqlServer(options: MysqlServerOptions = {}): Promise<Eng
     'innodb-flush-log-at-trx-commit': '2',
     'sync-binlog': '0',
     'innodb-flush-method': 'nosync',
+    ...(!syncs && withoutSpinning),
     ...options.settings,
   }
   const args = Object.entries(settings).map(([name, value]) => `--${name}=${value}`)
