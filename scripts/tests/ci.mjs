@@ -1,7 +1,7 @@
 /**
  * The steps of CI. Two lanes keep both cores busy: the live tests, which often wait, and everything else at a lower priority.
  */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { build, checks } from '../checks/checks.mjs'
@@ -11,6 +11,9 @@ import { baseEngines, extraEngines } from './ci-engines.mjs'
 
 const timesPath = 'out/test-times.tsv'
 const timesFile = join(root, timesPath)
+
+/** The same engine as Chromium's, without the browser around it, for half the processor time. */
+const headlessShell = '/usr/bin/chromium-headless-shell'
 
 const liveFiles = sourceFiles('tests').filter((path) => path.endsWith('.live.test.ts'))
 
@@ -57,13 +60,16 @@ mkdirSync(dirname(timesFile), { recursive: true })
 writeFileSync(timesFile, '')
 await Promise.all([step(['browser and engines', ['.ci/install']], { buffered: true }), prepare()])
 Object.assign(process.env, { HOLDFAST_BUILT_CHECKOUT: root, HOLDFAST_TEST_TIMES: timesFile })
+if (existsSync(headlessShell)) process.env.HOLDFAST_CHROMIUM ??= headlessShell
 const sharingFiles = liveFiles.filter((path) => !needsIdleMachine(path))
+const inVirtualTime = runAtLowPriority([
+  ['unit tests', ['npm', 'test', '--silent']],
+  ['simulations', npmRun('test:simulations')],
+])
+const checking = inVirtualTime.then(() => runAtLowPriority(checks))
 await Promise.all([
   runLiveTests('live tests with short timeouts', sharingFiles.filter(hasShortTimeouts), 2),
-  runAtLowPriority([
-    ['unit tests', ['npm', 'test', '--silent']],
-    ['simulations', npmRun('test:simulations')],
-  ]),
+  inVirtualTime,
 ])
 // Three live tests leave little processor time, which suits only steps without timeouts.
 await Promise.all([
@@ -72,7 +78,7 @@ await Promise.all([
     sharingFiles.filter((path) => !hasShortTimeouts(path)),
     3,
   ),
-  runAtLowPriority(checks),
+  checking,
 ])
 await runLiveTests('disturbances', liveFiles.filter(needsIdleMachine), 1)
 printSlowestFiles()
