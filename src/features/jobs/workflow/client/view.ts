@@ -44,8 +44,8 @@ export async function findRun(
         payload: (history.read(at) as SignalEntry).payload,
         sentAtMs: atMs,
       })),
-    ...(job.status === 'parked' && parked !== undefined ? { parked: toParkedView(parked) } : {}),
-    ...(stop?.error === undefined || hasRunEnded ? {} : { failure: stop.error }),
+    ...(job.status === 'parked' && parked && { parked: toParkedView(parked) }),
+    ...(stop?.error && !hasRunEnded && { failure: stop.error }),
   }
 }
 
@@ -68,24 +68,25 @@ export function toCallView(
 ): WorkflowCall {
   const { kind, name, number } = parseCallKey(record.key)
   const undo = history.records.get(undoKey(record.key))
-  // A child can outlive the run, and compensation waits for it.
-  const isAbandoned =
-    hasRunEnded ||
-    (history.stop !== undefined &&
-      !record.isUndo &&
-      !record.isCleanup &&
-      kind !== 'child' &&
-      (kind !== 'step' || record.dueAtMs !== undefined))
-  const progress = toCallProgress(history, record, isAbandoned)
+  const progress = toCallProgress(history, record, hasRunEnded || isAbandoned(history, record))
   const ticket = hasRunEnded ? undefined : history.tickets.byCall.get(record.key)
   return {
     kind: kind === 'begin' ? 'child' : kind,
     name,
     number,
     ...(ticket === undefined ? progress : withTicket(progress, ticket)),
-    ...(record.child === undefined ? {} : { child: record.child }),
-    ...(undo === undefined ? {} : { compensation: toCallProgress(history, undo, hasRunEnded) }),
+    ...(record.child && { child: record.child }),
+    ...(undo && { compensation: toCallProgress(history, undo, hasRunEnded) }),
   }
+}
+
+/** Whether a cancel or failure has left this open call behind. */
+function isAbandoned({ stop }: History, record: CallRecord): boolean {
+  if (stop === undefined || record.isUndo || record.isCleanup) return false
+  // A child can outlive the run, and compensation waits for it.
+  if (record.kind === 'child') return false
+  const isRunningStep = record.kind === 'step' && record.dueAtMs === undefined
+  return !isRunningStep
 }
 
 /** The call of `flow.exclusive` ends with the grant, but users see it last for as long as its ticket. */
@@ -98,20 +99,21 @@ function withTicket(progress: WorkflowCallProgress, { state }: Ticket): Workflow
 function toCallProgress(
   history: History,
   record: CallRecord,
-  isAbandoned: boolean,
+  isOver: boolean,
 ): WorkflowCallProgress {
   const { end, attempts, startedAtMs, dueAtMs, endedAtMs, error, errors } = record
   const isTimer = !record.isWork
   const openStatus = isTimer || dueAtMs !== undefined ? 'waiting' : 'running'
+  const showsDueTime = isTimer || end === undefined
   const result = history.resultOf(record)
   return {
-    status: end ?? (isAbandoned ? 'cancelled' : openStatus),
+    status: end ?? (isOver ? 'cancelled' : openStatus),
     attempts,
     startedAtMs,
-    ...(dueAtMs === undefined || (end !== undefined && !isTimer) ? {} : { dueAtMs }),
-    ...(endedAtMs === undefined ? {} : { endedAtMs }),
-    ...(result === undefined ? {} : { result }),
-    ...(error === undefined ? {} : { error }),
+    ...(dueAtMs !== undefined && showsDueTime && { dueAtMs }),
+    ...(endedAtMs !== undefined && { endedAtMs }),
+    ...(result !== undefined && { result }),
+    ...(error !== undefined && { error }),
     errors,
   }
 }

@@ -47,7 +47,9 @@ export function groupBy<Item>(
   const groups = new Map<string, Item[]>()
   for (const item of items) {
     const key = keyOf(item)
-    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
+    const group = groups.get(key) ?? []
+    group.push(item)
+    groups.set(key, group)
   }
   return groups
 }

@@ -78,7 +78,8 @@ export function turnOf(
   { turn, firstAt }: { readonly turn?: number | undefined; readonly firstAt: number },
 ): number {
   if (turn !== undefined) return turn
-  let [low, high] = [0, completions.length]
+  let low = 0
+  let high = completions.length
   while (low < high) {
     const middle = (low + high) >>> 1
     if ((completions[middle]?.at as number) < firstAt) low = middle + 1

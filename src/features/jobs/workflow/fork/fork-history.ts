@@ -150,9 +150,10 @@ async function planFork(source: ForkSource): Promise<ForkPlan> {
       (one) => isFinished(source, one) && !next.copy.kept.has(one),
     )
     const fits = next.hasCode || [cut, ...rest].every(isIndependent)
-    if (fits && !losesWork && !next.throws && next.repeated.length === 0) return next
+    const isHarmless = !losesWork && !next.throws && next.repeated.length === 0
+    if (fits && isHarmless) return next
   }
-  const failure = concurrent[0] ?? (plan.throws ? fatal[0] : undefined)
+  const [failure] = plan.throws ? [...concurrent, ...fatal] : concurrent
   if (failure === undefined) return plan
   throw new InvalidArgumentError(
     `a fork of run "${job.id}" before ${describeCall(cut.key)} would keep the failure of ${describeCall(failure.key)}; resume the run, or fork before "${parseCallKey(failure.key).name}"`,
@@ -179,10 +180,8 @@ async function requireNotUndoneByAncestor(
     const isCommitted = job.status === 'completed' || [...history.pivots].some(hasResult)
     const mayUndo =
       !isCommitted && (!hasEnded(job.status) || findShared({ job, history }).has(record))
-    if (
-      (mayUndo && record.hasUndo && record.mayHaveEffect) ||
-      findUndone(client, { job, history }).has(record)
-    ) {
+    const isAtRisk = mayUndo && record.hasUndo && record.mayHaveEffect
+    if (isAtRisk || findUndone(client, { job, history }).has(record)) {
       throw new InvalidArgumentError(
         `run "${job.id}" has compensated ${describeCall(record.key)} or still may, so a fork of "${run.id}" cannot build on ${describeCall(work.key)}; resume or fork "${job.id}", or fork before "${parseCallKey(work.key).name}"`,
       )
@@ -207,11 +206,9 @@ function toSource(
   const before = new History(job.id, client.values)
   for (const stored of history.stored.slice(0, cut.firstAt)) before.append(stored)
   const undone = findUndone(client, { job, history })
-  const [earlier, later, handles] = [
-    new Set<CallRecord>(),
-    new Set<CallRecord>(),
-    new Set<CallRecord>(),
-  ]
+  const earlier = new Set<CallRecord>()
+  const later = new Set<CallRecord>()
+  const handles = new Set<CallRecord>()
   const reopened = new Set<CallRecord>()
   const source = { client, job, history, cut, before, undone, earlier, later, handles, reopened }
   for (const record of history.records.values()) {

@@ -336,7 +336,8 @@ export class Subscribers {
       member.isInstant ||= member.mayBeConstant && member.turn === this.#turn()
       member.state = state
       const late = this.#lateDeliveries.at(-1)
-      if (this.opaqueLosers.delete(member) && late?.turn === this.#turn()) late.losers.push(member)
+      const wasLoser = this.opaqueLosers.delete(member)
+      if (wasLoser && late?.turn === this.#turn()) late.losers.push(member)
       if (member.races.has(race) && (endsAtError || state === 'fulfilled'))
         this.#decide(race, members, member)
     }

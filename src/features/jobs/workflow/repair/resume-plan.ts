@@ -48,22 +48,22 @@ export function isGuessedFailure(history: History): boolean {
 const listWork = ({ records }: History): CallRecord[] =>
   [...records.values()].filter(({ isWork, isUndo, isCleanup }) => isWork && !isUndo && !isCleanup)
 
+const listUncompensated = (history: History): CallRecord[] =>
+  listWork(history).filter(({ key }) => history.records.get(undoKey(key))?.end !== 'completed')
+
 /** Whether some work may have had an effect that no compensation has undone. */
-export const hasLastingWork = (history: History): boolean =>
-  history.continuations > 0 ||
-  listWork(history).some(
-    ({ key, kind, mayHaveEffect }) =>
-      kind !== 'begin' && mayHaveEffect && history.records.get(undoKey(key))?.end !== 'completed',
-  )
+export function hasLastingWork(history: History): boolean {
+  if (history.continuations > 0) return true
+  return listUncompensated(history).some((one) => one.kind !== 'begin' && one.mayHaveEffect)
+}
 
 /** Whether the run has a result that other code would lose or misread. */
-export const hasFinishedWork = (history: History): boolean =>
-  history.continuations > 0 ||
-  listWork(history).some(
-    ({ key, kind, end, mayHaveEffect }) =>
-      (kind === 'step' ? end === 'completed' || end === 'skipped' : mayHaveEffect) &&
-      history.records.get(undoKey(key))?.end !== 'completed',
+export function hasFinishedWork(history: History): boolean {
+  if (history.continuations > 0) return true
+  return listUncompensated(history).some(({ kind, end, mayHaveEffect }) =>
+    kind === 'step' ? end === 'completed' || end === 'skipped' : mayHaveEffect,
   )
+}
 
 function markRepeatable(records: readonly CallRecord[]): Entry[] {
   const keys = records.filter(isRepeatable).map(({ key }) => key)
@@ -147,12 +147,13 @@ export function planResume(run: StoredRun, isForParent: boolean): ResumePlan {
     throw cannotResume(id, 'it was cancelled; begin a new run, or fork this one')
   const work = listWork(history)
   const shared = findShared(run)
-  // A compensation that `force` has interrupted may have left no entry.
-  const undone = work.filter(
-    (one) =>
-      records.has(undoKey(one.key)) ||
-      (shared.get(one) ?? (stop !== undefined && one.hasUndo && one.mayHaveEffect)),
-  )
+  function mayBeUndone(record: CallRecord): boolean {
+    if (records.has(undoKey(record.key))) return true
+    // A compensation that `force` has interrupted may have left no entry.
+    const wasDue = stop !== undefined && record.hasUndo && record.mayHaveEffect
+    return shared.get(record) ?? wasDue
+  }
+  const undone = work.filter(mayBeUndone)
   for (const { key } of undone) {
     const isCertain = records.get(undoKey(key))?.end === 'completed'
     if (isCertain && isForParent) continue

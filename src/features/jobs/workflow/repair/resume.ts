@@ -186,11 +186,11 @@ async function buildResumeEntries(
   // A child that the failure only interrupted stays on its version, as it would have without the failure.
   if (isChanged && !isNewVersion && job.status === 'failed')
     throw changedChildError(call.parentId, call.key, `version ${call.version}`)
-  const isNewInput = isChanged
-    ? isNewVersion
-    : call !== undefined &&
-      history.continuations === 0 &&
-      !isSameValue(call.input, readCurrentInput({ readInput }, history))
+  // After `continueAsNew` the input is the child's own.
+  const mayGetInput = call !== undefined && !isChanged && history.continuations === 0
+  const isNewInput =
+    isNewVersion ||
+    (mayGetInput && !isSameValue(call.input, readCurrentInput({ readInput }, history)))
   const moved: Entry[] = isNewVersion ? [{ type: 'version', version: call.version }] : []
   const resume: Entry = {
     type: 'resume',
@@ -261,25 +261,27 @@ async function planChild(
       { type: 'child', key: child.id, atMs, end },
     ]
   }
-  const hasNoEffect =
-    !record.mayHaveEffect &&
-    (end === undefined || (end.status === 'failed' && end.error.outcome !== 'unknown'))
+  const wasRefused = end?.status === 'failed' && end.error.outcome !== 'unknown'
+  const hasNoEffect = !record.mayHaveEffect && (end === undefined || wasRefused)
   // A child reports only to the run that began it.
   if (record.lastAt < (history.fork?.at ?? -1)) {
     if (hasNoEffect) return []
     throw cannotResume(id, `${describeCall(key)} belongs to its original; ${forkAdvice(key)}`)
   }
   if (job === undefined) {
-    if (hasNoEffect || isJob) return hasNoEffect ? [] : reattach()
+    if (hasNoEffect) return []
+    if (isJob) return reattach()
     throw cannotResume(id, `${describeCall(key)} is no longer stored; ${forkAdvice(key)}`)
   }
   if (job.state === 'reporting') await client.internals.notifyParent(job)
   const hasMessages = !isJob && job.entries > 0
-  if (job.startedAtMs === undefined && record.previousEndId === undefined && !hasMessages) return []
+  const hasNeverRun = job.startedAtMs === undefined && record.previousEndId === undefined
+  if (hasNeverRun && !hasMessages) return []
   if (isJob) return hasNoEffect ? [] : reattach(endIdOf(job))
   const own = await readHistory(client, child.id)
   const needsMessages = own.messages.size > 0 && failedKeysOf(own).length > 0
-  if (!hasLastingWork(own) && (own.hasCleanup || (hasNoEffect && !needsMessages))) return []
+  const isWorthResuming = !own.hasCleanup && (!hasNoEffect || needsMessages)
+  if (!hasLastingWork(own) && !isWorthResuming) return []
   const entries = await buildResumeEntries(client, job, own, true).catch((cause: unknown) => {
     if (!isHoldfastError(cause) || cause.code !== 'cannot-resume') throw cause
     const reason = cause.message.split('; ')[0]

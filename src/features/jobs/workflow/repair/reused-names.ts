@@ -220,7 +220,8 @@ export class ReusedNames {
 
   /** The stored call followed a result that the function has yet to ask for, at the place where it has just got another. */
   #isEarlierIteration(call: TracedCall, { after }: StoredCall): boolean {
-    const [then, now] = [this.#stored.get(after), this.#made.get(call.after)]
+    const then = this.#stored.get(after)
+    const now = this.#made.get(call.after)
     if (!then?.isInLaterIteration || now === undefined || this.#made.has(after)) return false
     if (this.#replay.history.records.get(now.key)?.repairedAt !== undefined) return false
     // After a failure, the loop may only have been retrying.

@@ -147,7 +147,8 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
       const encoded = record?.end === undefined ? encode(`input of ${subject}`, input) : 'null'
       const plan = planChild(node, subject, target, encoded, callOptions as never)
       if (record === undefined) checkBeginOptions(node, subject, plan.child?.options ?? {})
-      const [stored, called] = [record?.child?.name, plan.child?.target.client.options.name]
+      const stored = record?.child?.name
+      const called = plan.child?.target.client.options.name
       const isFixed = stored !== undefined && (!record?.isReplaceable || record.end !== undefined)
       if (isFixed && stored !== called && replay.isStrict && record?.skips === 0)
         replay.halt(mismatchedCall(key, `${subject} of "${stored}"`, `${subject} of "${called}"`))

@@ -399,7 +399,8 @@ export class History {
     this.isStrict = entry.isStrict
     this.deadlineAtMs = entry.deadlineAtMs
     this.parked = undefined
-    const [before, last] = [this.completions.at(-2), this.completions.at(-1)]
+    const before = this.completions.at(-2)
+    const last = this.completions.at(-1)
     this.lastExecutedTurn = last === undefined ? beforeFirstTurn : (before?.at ?? firstTurn)
   }
 }

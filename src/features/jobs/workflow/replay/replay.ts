@@ -164,9 +164,10 @@ export class Replay {
         // The function awaits something other than a flow call. With no call pending, that cannot reorder completions, so it
         // is tolerated.
         if (!(await this.turns.awaitFunction(this.#onStray !== undefined))) this.halt(foreignAwait)
-      } else if (completions.next() === undefined) return
-      else
-        await this.turns.run(Math.min(completions.remaining, turnsMax), () => this.#deliverNext())
+        continue
+      }
+      if (completions.next() === undefined) return
+      await this.turns.run(Math.min(completions.remaining, turnsMax), () => this.#deliverNext())
     }
     if (this.end?.kind !== 'continued' || this.nextInput || this.stop) return
     try {
@@ -261,7 +262,8 @@ export class Replay {
     }
     return new Promise((resolve, reject) => {
       const { turn } = this.matcher
-      const runsCode = (kind === 'step' && (!record?.end || record.repeatsAfter)) || plan.compensate
+      const mayRunStep = kind === 'step' && (!record?.end || record.repeatsAfter)
+      const runsCode = mayRunStep || plan.compensate
       const section = this.sections.current
       if (plan.compensate) for (const one of withOuter(section)) one.hasUndo = true
       const call: Call = {
@@ -302,12 +304,8 @@ export class Replay {
       if (turn < (record.turn ?? turn)) this.#takenEarly.add(record)
       return record.value as Value
     }
-    // A deploy has inserted an earlier call with this name, which received the value recorded for this one.
-    const isShifted =
-      previous !== undefined &&
-      ((previous.turn === turn && this.#takenEarly.has(previous)) ||
-        (previous.firstAt > turn && this.matcher.isReplaying()))
-    if (isShifted && this.isStrict) this.halt(addedValue(key))
+    if (previous !== undefined && this.#isShifted(previous) && this.isStrict)
+      this.halt(addedValue(key))
     const value = make()
     this.pendingWrites.push({ entry: { type: 'value', key, value, turn } })
     return value
@@ -355,6 +353,13 @@ export class Replay {
     for (const reason of this.turns.unhandled.values())
       if (!isHoldfastError(reason) || reason.code !== 'cancelled') return ignoredRejection(reason)
     return undefined
+  }
+
+  /** Whether a deploy has inserted an earlier call with this name, which received the value recorded for the present one. */
+  #isShifted(previous: ValueRecord): boolean {
+    const { turn } = this.matcher
+    if (previous.turn === turn && this.#takenEarly.has(previous)) return true
+    return previous.firstAt > turn && this.matcher.isReplaying()
   }
 
   #match(kind: string, name: string): string {

@@ -17,14 +17,6 @@ export interface CacheHit {
   readonly later: readonly JournalEntry[]
 }
 
-export interface ExecutionCache {
-  has(id: string): boolean
-  /** Removes the run's execution from the cache, and returns it if its history is still a prefix of the stored journal. */
-  take(context: RunContext): Promise<CacheHit | undefined>
-  keep(job: StoredJob, execution: Execution): void
-  clear(): void
-}
-
 /** A shorter journal is replayed in about the time of a round trip. */
 const entriesMin = 32
 const cacheTtlMs = 60_000
@@ -48,74 +40,87 @@ interface Budget {
 
 const budgets = processWide('execution-cache.budgets', () => new WeakMap<HoldfastNode, Budget>())
 
-export function createExecutionCache(client: JobClient): ExecutionCache {
-  const { node, name } = client.options
-  const { timers, random } = node.runtime
-  const byId = new Map<string, CacheEntry>()
-  const budget = budgets.get(node) ?? { all: new Set(), sizeBytes: 0 }
-  budgets.set(node, budget)
+export class ExecutionCache {
+  readonly #client: JobClient
+  readonly #budget: Budget
+  readonly #byId = new Map<string, CacheEntry>()
 
-  function remove(id: string): CacheEntry | undefined {
-    const cached = byId.get(id)
+  constructor(client: JobClient) {
+    const { node } = client.options
+    this.#client = client
+    this.#budget = budgets.get(node) ?? { all: new Set(), sizeBytes: 0 }
+    budgets.set(node, this.#budget)
+  }
+
+  has(id: string): boolean {
+    return this.#byId.has(id)
+  }
+
+  /** Removes the run's execution from the cache, and returns it if its history is still a prefix of the stored journal. */
+  async take(context: RunContext): Promise<CacheHit | undefined> {
+    const client = this.#client
+    const { job } = context.claim
+    const cached = this.#remove(job.id)
+    if (cached === undefined || !isSameRun(cached.job, job) || job.attempt > 1) return undefined
+    const { execution } = cached
+    const { history, halted } = execution.replay
+    if (halted !== undefined || job.entries < history.length) return undefined
+    // `continueAsNew` in another process replaces the first entry, and a failover can lose the last ones.
+    const { stored, lastTimedAt } = history
+    const [[first], tail] = await retryWhileLeased(context, async () =>
+      Promise.all([
+        (await client.open()).journal(client.options.name, job.id, 0, 1),
+        client.journal(job.id, lastTimedAt),
+      ]),
+    )
+    const known = stored.slice(lastTimedAt)
+    const isPrefix =
+      first?.value === stored[0]?.value &&
+      known.every(({ value }, index) => value === tail[index]?.value)
+    return isPrefix ? { execution, later: tail.slice(known.length) } : undefined
+  }
+
+  keep({ id, createdAtMs, input, meta }: StoredJob, execution: Execution): void {
+    const { timers } = this.#client.options.node.runtime
+    const { history } = execution.replay
+    const sizeBytes =
+      bytesPer.execution +
+      bytesPer.entry * history.length +
+      bytesPer.character * (history.textLength + input.length)
+    if (history.length < entriesMin || sizeBytes > limits.sizeBytes) return
+    this.#remove(id)
+    this.#freeCapacity(sizeBytes)
+    const evict = (): unknown => this.#remove(id)
+    const timer = timers.schedule(cacheTtlMs, evict, { background: true })
+    const cached = { execution, job: { createdAtMs, input, meta }, sizeBytes, timer, evict }
+    this.#byId.set(id, cached)
+    this.#budget.all.add(cached)
+    this.#budget.sizeBytes += sizeBytes
+  }
+
+  clear(): void {
+    for (const id of this.#byId.keys()) this.#remove(id)
+  }
+
+  #remove(id: string): CacheEntry | undefined {
+    const cached = this.#byId.get(id)
     if (cached === undefined) return undefined
-    byId.delete(id)
+    this.#byId.delete(id)
     cached.timer.cancel()
-    budget.all.delete(cached)
-    budget.sizeBytes -= cached.sizeBytes
+    this.#budget.all.delete(cached)
+    this.#budget.sizeBytes -= cached.sizeBytes
     return cached
   }
 
   /** Evicts at random. When runs wake in rotation, the least recently used one is the one needed next. */
-  function freeCapacity(sizeBytes: number): void {
+  #freeCapacity(sizeBytes: number): void {
+    const { random } = this.#client.options.node.runtime
+    const budget = this.#budget
     const { all } = budget
     while (all.size >= limits.count || budget.sizeBytes + sizeBytes > limits.sizeBytes) {
       const index = Math.floor(random.fraction('workflow-eviction') * all.size)
       Array.from(all)[index]?.evict()
     }
-  }
-
-  return {
-    has: (id) => byId.has(id),
-    async take(context) {
-      const { job } = context.claim
-      const cached = remove(job.id)
-      if (cached === undefined || !isSameRun(cached.job, job) || job.attempt > 1) return undefined
-      const { execution } = cached
-      const { history, halted } = execution.replay
-      if (halted !== undefined || job.entries < history.length) return undefined
-      // `continueAsNew` in another process replaces the first entry, and a failover can lose the last ones.
-      const { stored, lastTimedAt } = history
-      const [[first], tail] = await retryWhileLeased(context, async () =>
-        Promise.all([
-          (await client.open()).journal(name, job.id, 0, 1),
-          client.journal(job.id, lastTimedAt),
-        ]),
-      )
-      const known = stored.slice(lastTimedAt)
-      const isPrefix =
-        first?.value === stored[0]?.value &&
-        known.every(({ value }, index) => value === tail[index]?.value)
-      return isPrefix ? { execution, later: tail.slice(known.length) } : undefined
-    },
-    keep({ id, createdAtMs, input, meta }, execution) {
-      const { history } = execution.replay
-      const sizeBytes =
-        bytesPer.execution +
-        bytesPer.entry * history.length +
-        bytesPer.character * (history.textLength + input.length)
-      if (history.length < entriesMin || sizeBytes > limits.sizeBytes) return
-      remove(id)
-      freeCapacity(sizeBytes)
-      const evict = (): unknown => remove(id)
-      const timer = timers.schedule(cacheTtlMs, evict, { background: true })
-      const cached = { execution, job: { createdAtMs, input, meta }, sizeBytes, timer, evict }
-      byId.set(id, cached)
-      budget.all.add(cached)
-      budget.sizeBytes += sizeBytes
-    },
-    clear() {
-      for (const id of byId.keys()) remove(id)
-    },
   }
 }
 

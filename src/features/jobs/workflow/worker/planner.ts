@@ -126,7 +126,8 @@ export class Planner {
     const evaluate = (call: Call): void => {
       if (call.kind === 'exclusive' || keys.holdsBack(call)) return
       if (call.kind === 'step') this.#evaluateStep(call, nowMs, toStart)
-      else if (call.kind === 'child') (this.#shouldBeginChild(call) ? toStart : children).push(call)
+      else if (call.kind === 'child' && this.#shouldBeginChild(call)) toStart.push(call)
+      else if (call.kind === 'child') children.push(call)
       else if (call.kind === 'begin') this.#begins.add(call)
       else if (isForward) waits.evaluate(call, this.#journal, nowMs, lag?.excessMs(call))
     }

@@ -18,7 +18,7 @@ import { incompleteForkError, isIncompleteFork } from '../fork/fork-origin.ts'
 import { History } from '../replay/history.ts'
 import { createTransactionSteps } from '../transactions/transaction-steps.ts'
 import { type Execution, startExecution } from './execution.ts'
-import { createExecutionCache } from './execution-cache.ts'
+import { ExecutionCache } from './execution-cache.ts'
 import { conflictsMax, type Exit, retryAtMsOf, storeExit } from './exits.ts'
 import { Journal, RefusedEntry, UnreadableRun } from './journal.ts'
 import type { RunContext } from './run-context.ts'
@@ -52,7 +52,7 @@ export function createRunner(
   const { observer, runtime } = node
   const deadlines = createDeadlines(runtime.clock, runtime.timers)
   const transactions = createTransactionSteps(client, ttlMs)
-  const cache = createExecutionCache(client)
+  const cache = new ExecutionCache(client)
   /** Runs in which a step has made a flow call. Each check would run that step again, and this process has the same code. */
   const blocked = new Set<string>()
   const reportedAtMs = new Map<string, number>()

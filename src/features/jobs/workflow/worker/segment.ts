@@ -171,13 +171,12 @@ export class Segment {
       activities.abandonAt(nowMs + blockedStepGraceMs, replay.blockedStep)
     }
     this.#onStop()
-    if (!isParking && (difference === undefined || replay.stop === undefined)) this.#storeEffects()
+    const isMatching = difference === undefined
+    const isStopping = replay.stop !== undefined
+    if (!isParking && (isMatching || !isStopping)) this.#storeEffects()
     // While the function differs from the history, its pending calls are not those that the crashed worker was running.
-    if (
-      context.wasInterrupted &&
-      !isParking &&
-      (difference === undefined || replay.stop !== undefined)
-    ) {
+    const knowsPendingCalls = !isParking && (isMatching || isStopping)
+    if (context.wasInterrupted && knowsPendingCalls) {
       planner.recordInterruptions(nowMs)
       await journal.sync()
       context.wasInterrupted = false
@@ -202,7 +201,8 @@ export class Segment {
     if (exit?.kind !== 'suspend') return exit
     this.#unpark(nowMs)
     if (!journal.isCurrent) return undefined
-    if (exit.isYielding || exit.untilMs - nowMs > suspendAfterMs || claim.isDraining) return exit
+    const isLongWait = exit.untilMs - nowMs > suspendAfterMs
+    if (exit.isYielding || isLongWait || claim.isDraining) return exit
     await activities.waitForChange(exit.untilMs)
     return undefined
   }
@@ -322,7 +322,8 @@ export class Segment {
     const history = this.#history
     if (this.#failure === undefined || history.stop !== undefined || history.isPastPivot) return
     if (this.#planner.parking !== undefined || this.#planner.isPausedByDrain) return
-    const [{ thrown }, { replay }] = [this.#failure, this.#execution]
+    const { thrown } = this.#failure
+    const { replay } = this.#execution
     this.#fail(toRunError(thrown, replay, this.#activities), nowMs, findFailedKeys(replay, thrown))
   }
 

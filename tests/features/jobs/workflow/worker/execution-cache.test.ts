@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { createExecutionCache } from '../../../../../src/features/jobs/workflow/worker/execution-cache.ts'
+import { ExecutionCache } from '../../../../../src/features/jobs/workflow/worker/execution-cache.ts'
 import { workflow } from '../../../../../src/features/jobs/workflow/workflow.ts'
 import { withWorkflows } from '../../../../scenarios/workflow/fixture.sim.ts'
 
@@ -122,7 +122,7 @@ const entries = Array.from({ length: 50 }, (_, index) => ({ value: `${index}` })
 it(
   'shares one limit in bytes among the workflows of a node',
   withWorkflows(async ({ node }) => {
-    const caches = ['a', 'b'].map((name) => createExecutionCache({ options: { node, name } }))
+    const caches = ['a', 'b'].map((name) => new ExecutionCache({ options: { node, name } }))
     const ids = [...'0123456789']
     const count = () => caches.flatMap(({ has }) => ids.filter(has)).length
     for (const { keep } of caches)
@@ -139,7 +139,7 @@ it(
     let stored = entries
     const journal = async (_, after) => stored.slice(after)
     const open = async () => ({ journal: async () => stored.slice(0, 1) })
-    const kept = createExecutionCache({ options: { node }, journal, open })
+    const kept = new ExecutionCache({ options: { node }, journal, open })
     const job = { id: 'run', input: '', attempt: 1, entries: 50 }
     function resume() {
       kept.keep(job, executionOf(entries))
