@@ -27,6 +27,9 @@ export const workflows: Section = {
   workflowDeadlocked: error(
     '{workflow}: {id} is in a deadlock over the key {cycle}; cancel one of these runs',
   ),
+  workflowSectionUnfinished: warn(
+    '{workflow}: {id} completed before its flow.exclusive() for {key} had ended, and the rest of that did not run; await it, or abort it with its option "signal"',
+  ),
   workflowSignalsUnread: warn(
     '{workflow}: {id} ended without reading {count} of its signals; the first is {signal}',
   ),

@@ -104,6 +104,8 @@ export interface ExclusiveOptions {
    * @defaultValue no limit
    */
   readonly waitMs?: number
+  /** Ends the wait for the key with `CancelledError`. It does not interrupt `work`, so pass it to the calls in there too. Abort it from the workflow function. */
+  readonly signal?: AbortSignal
 }
 
 export interface ReceivedSignal<Name, Payload> {

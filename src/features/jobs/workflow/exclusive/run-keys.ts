@@ -114,6 +114,13 @@ export class RunKeys {
     return this.#release(context, journal, [...this.#tickets.open.values()])
   }
 
+  /** Call it when the run has completed. A forgotten `await` would otherwise drop the work of a section silently. */
+  reportUnfinished({ node, about }: RunContext): void {
+    const [section] = this.#replay.sections.active
+    if (section === undefined) return
+    node.observer.event('workflowSectionUnfinished', { ...about, key: section.terms.key })
+  }
+
   get #isForward(): boolean {
     return this.#replay.end === undefined && this.#replay.stop === undefined
   }

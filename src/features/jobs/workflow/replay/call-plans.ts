@@ -85,7 +85,7 @@ const childNames = optionNames<ChildOptions<unknown>>({
 })
 
 const exclusiveNames = optionNames<ExclusiveOptions>(
-  { permits: true, waitMs: true },
+  { permits: true, waitMs: true, signal: true },
   { timeoutMs: 'waitMs' },
 )
 
@@ -183,8 +183,7 @@ export function checkExclusive(
   requireText('key of flow.exclusive()', key, nameLengthMax)
   const subject = `exclusive "${key}"`
   requireHandler(`work of ${subject}`, work)
-  requireOptions(`options of ${subject}`, options)
-  checkOptionNames(node, subject, options, exclusiveNames)
+  checkCallOptions(node, subject, options, exclusiveNames)
   const { permits = 1, waitMs } = options ?? {}
   requireInteger(`permits of ${subject}`, permits, 1, 1_000)
   if (waitMs === undefined) return { key, permits, waitMs }

@@ -259,7 +259,9 @@ function createExclusive(replay: Replay, node: HoldfastNode, call: MakeCall): Fl
       const terms = checkExclusive(node, key, work, callOptions)
       const enclosing = sections.findEnclosing(terms)
       if (enclosing !== undefined) return sections.runIn(enclosing, work) as Promise<never>
-      const granted = call('exclusive', 'exclusive', key, () => ({}))
+      const granted = call('exclusive', 'exclusive', key, () => ({
+        signal: callOptions?.signal ?? undefined,
+      }))
       if (replay.halted !== undefined) return never()
       const section = sections.add(replay.matcher.lastKey('exclusive', key) as string, terms)
       return sections.enter(section, granted, work) as Promise<never>

@@ -124,7 +124,9 @@ export class Planner {
     const toStart: Call[] = []
     const children: Call[] = []
     const evaluate = (call: Call): void => {
-      if (call.kind === 'exclusive' || keys.holdsBack(call)) return
+      // `RunKeys` serves a request for a key. An aborted one ends as other waits do.
+      if (call.kind === 'exclusive' && call.state !== 'aborted') return
+      if (keys.holdsBack(call)) return
       if (call.kind === 'step') this.#evaluateStep(call, nowMs, toStart)
       else if (call.kind === 'child' && this.#shouldBeginChild(call)) toStart.push(call)
       else if (call.kind === 'child') children.push(call)

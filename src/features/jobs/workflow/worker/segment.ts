@@ -100,8 +100,11 @@ export class Segment {
           await keys.releaseAll(this.#context, journal)
           continue
         }
-        if (await this.#exit(exit, conflicts))
+        if (await this.#exit(exit, conflicts)) {
+          if (exit.kind === 'end' && exit.end.status === 'completed')
+            keys.reportUnfinished(this.#context)
           return exit.kind === 'suspend' && !claim.isDraining ? this.#execution : undefined
+        }
         conflicts += 1
         // New signals keep invalidating the final write. `compensating` is the only status that rejects them until the run ends.
         if (exit.kind === 'end' && conflicts >= conflictsMax) journal.status = 'compensating'

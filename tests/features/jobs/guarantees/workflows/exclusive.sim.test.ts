@@ -110,6 +110,34 @@ describe('a key', () => {
     expect(t.events('workflowDeadlocked')).toEqual([])
   })
 
+  test('is given up by a section that is aborted, whether it waits or holds', async (t) => {
+    async function race(flow, note) {
+      const decided = new AbortController()
+      const { signal } = decided
+      const work = () => note('in').then(() => flow.waitForSignal('paid', { signal }))
+      await Promise.race([flow.exclusive('k', work, { signal }), flow.waitForSignal('go')])
+      decided.abort()
+      await flow.sleep('later', 3_000)
+    }
+    await t.begin('a', race)
+    await t.begin('b', race)
+    await t.begin('c', enter())
+    await t.runs.signal('b', 'go')
+    await t.pass(500)
+    expect((await t.runs.find('b')).steps[0]).toMatchObject({ name: 'k', status: 'cancelled' })
+    await t.runs.signal('a', 'go')
+    await t.pass(500)
+    expect(t.log).toEqual(['a in', 'c in'])
+    for (const id of ['a', 'b']) expect((await t.runs.wait(id)).status).toBe('completed')
+    expect(t.events('workflowSectionUnfinished')).toEqual([])
+  })
+
+  test('whose section the function has not awaited is reported', async (t) => {
+    await t.begin('a', (flow, note) => void enter()(flow, note))
+    expect(t.events('workflowSectionUnfinished')).toEqual([{ workflow: 'w', id: 'a', key: 'k' }])
+    await t.begin('b', enter())
+  })
+
   test('that is invalid parks its run with a reason that names it', async (t) => {
     const misuses = {
       empty: [(flow) => flow.exclusive('', () => {}), 'key of flow.exclusive() is ""'],
