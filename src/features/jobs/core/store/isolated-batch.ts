@@ -139,10 +139,8 @@ function createLockRetrier<Item, Result>(
   { runtime }: HoldfastNode,
   options: IsolatedBatchOptions<Item, Result>,
 ): SendBatch<Item, Result | Locked> {
-  const [sendNow, sendWaiting] = [
-    createSender(options, {}),
-    createSender(options, { waitsForLocks: true }),
-  ]
+  const sendNow = createSender(options, {})
+  const sendWaiting = createSender(options, { waitsForLocks: true })
   // One key may fill only half of a batch, because an almost full poll can still take another key.
   const weightOf = (item: Item): number =>
     Math.max(2 / options.sizeMax, (2 * options.lengthOf(item)) / requestLengthMax)

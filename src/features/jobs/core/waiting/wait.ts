@@ -75,7 +75,10 @@ function subscribe(
       if (latest !== undefined && hasEnded(latest.status)) return
       createdAtMs ??= job?.createdAtMs
       isReplaced ||= (job?.createdAtMs ?? createdAtMs) !== createdAtMs
-      if (job !== undefined && !isReplaced) [latest, wasSeen] = [job, true]
+      if (job !== undefined && !isReplaced) {
+        latest = job
+        wasSeen = true
+      }
       isMissing = job === undefined
       if (!isMissing) lookupAbort?.abort()
       change.notify()

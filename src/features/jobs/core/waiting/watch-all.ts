@@ -47,7 +47,8 @@ async function* streamChanges(
   if (store === undefined) return
   const admin = requireAdmin(store, `watchAll() of ${client.subject}`)
   const health = trackOutage(node, { task: `watching ${client.subject}`, signal: closed })
-  const [wake, cooldown] = [notifier(timers), notifier(timers)]
+  const wake = notifier(timers)
+  const cooldown = notifier(timers)
   const subscriptions = [retention.keepExpired(store), store.watch(name, 'changed', wake.notify)]
   const interrupt = (): void => void [wake.notify(), cooldown.notify()]
   closed.addEventListener('abort', interrupt, { once: true })

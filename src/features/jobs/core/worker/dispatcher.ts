@@ -125,7 +125,8 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): R
   function nextBatch(nowMs: number): Map<Member, NamedExchange> {
     const requests = new Map<Member, NamedExchange>()
     const names = new Set<string>()
-    let [writes, length] = [0, 0]
+    let writes = 0
+    let length = 0
     for (const member of awake) {
       const { worker, deadline } = member
       const { name } = worker

@@ -71,7 +71,8 @@ export class ResultWriter {
     const jobs: LeasedJob[] = []
     const writes: JobWrite[] = []
     const renewals: (readonly [LeasedJob, JobWrite])[] = []
-    let [length, freedSlots] = [0, 0]
+    let length = 0
+    let freedSlots = 0
     for (const leased of this.#queued) {
       if (writes.length + renewals.length >= writesMax - 1 || length >= requestLengthMax) break
       const write = leased.nextWrite() as JobWrite
