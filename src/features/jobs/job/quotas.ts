@@ -6,6 +6,7 @@ import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { InvalidArgumentError, outcomeOf } from '../../../core/errors/errors.ts'
 import { shownValue } from '../../../core/options/arguments.ts'
 import { type Limit, toLimits } from '../../../core/resilience/limiter/limits.ts'
+import type { LimitEntry } from '../../../core/resilience/limiter/types.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { parseMaybeAsync } from '../../../core/values/schema.ts'
 import type { Claim, JobQuotas } from '../core/internal-types.ts'
@@ -59,9 +60,22 @@ function callQuotas({ definition }: ConsumerConfig, { job }: Claim, payload: unk
     tags: { ...tags },
     attempt,
   })
-  if (Array.isArray(entries)) return entries.length === 0 ? [] : toLimits(entries)
-  const isAsync = catchRejection(entries, () => {})
+  if (!Array.isArray(entries)) {
+    const returned = catchRejection(entries, () => {}) ? 'a promise' : shownValue(entries)
+    throw new InvalidArgumentError(
+      `the function returned ${returned}; expected a list of [limiter, key]`,
+    )
+  }
+  if (entries.length === 0) return []
+  const limits = toLimits(entries)
+  for (const entry of entries) requireNamedCost(entry)
+  return limits
+}
+
+/** A cost that is named but `undefined` is usually a field that the input lacks. Counting it as 1 would bypass the quota. */
+function requireNamedCost([{ name }, , options]: LimitEntry): void {
+  if (options === undefined || !('cost' in options) || Number.isInteger(options.cost)) return
   throw new InvalidArgumentError(
-    `the function returned ${isAsync ? 'a promise' : shownValue(entries)}; expected a list of [limiter, key]`,
+    `cost of "${name}" is ${shownValue(options.cost)}; expected an integer, or no cost for a cost of 1`,
   )
 }

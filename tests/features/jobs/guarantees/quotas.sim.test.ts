@@ -136,6 +136,26 @@ describe('a backlog', () => {
     expect(await jobs.stats()).toMatchObject({ completed: 24, waiting: 36 })
     expect((await shared.take('key', { cost: 0 })).remaining).toBe(76)
   })
+
+  test('in hundreds of closed groups is left alone, and hides no other group', async (fixture) => {
+    const { node, pass } = fixture
+    const { calls, observe } = observedStores()
+    await observe(node)
+    const api = limit(node, perHour(1))
+    const jobs = job(node, 'call', { quotas: (isFree) => (isFree ? [] : [[api, 'key']]) })
+    jobs.consume(() => {}, { concurrency: 50 })
+    await jobs.beginAll(range(450).map((n) => ({ group: `g${n}` })))
+    await node.start()
+    await pass(10_000)
+    const before = { ...calls }
+    await pass(10_000)
+    expect(calls.leased - before.leased).toBeLessThan(120)
+    expect(calls.exchanges - before.exchanges).toBeLessThan(300)
+
+    await jobs.beginAll(['a', 'g2x', 'z'].map((group) => ({ input: true, group })))
+    await pass(1_000)
+    expect(await jobs.stats()).toMatchObject({ completed: 4 })
+  })
 })
 
 describe('a costly job is not starved by cheap ones', () => {
@@ -379,6 +399,7 @@ test('an invalid quota fails its job with the reason, and stops no other', async
     'key of "api"': () => [[api]],
     'cost of "api" is 11': () => [[api, 'key', { cost: 11 }]],
     'cost of "api" is 0.5': () => [[api, 'key', { cost: 0.5 }]],
+    'cost of "api" is undefined': () => [[api, 'key', { cost: undefined }]],
     'the limit of "api"': () => [[api, 'key', { weight: 2 }]],
     'listed twice': () => range(2).map(() => [api, 'key']),
   }

@@ -50,7 +50,7 @@ const windowSize = { min: 2, max: 64 } as const
  * A closed group is tried again this often, because its first job may have been cancelled or overtaken, or another process
  * may have reset the limit. With many groups the interval grows, so that the cost does not.
  */
-const recheck = { minMs: 5_000, perGroupMs: 100 } as const
+const recheck = { minMs: 5_000, perGroupMs: 100, alignMs: 1_000 } as const
 /** In an outage all keys fail, so their retries are spread too. */
 const outageRetryPerGroupMs = 10
 /** A line waits this long for a worker without a free slot. It waits twice as long whenever the same job has missed its turn. */
@@ -299,7 +299,9 @@ export class GroupQueue implements Waiter {
 
   #recheckIn(waitMs: number): void {
     this.#recheckTimer?.cancel()
-    this.#recheckTimer = this.#schedule(waitMs, () => {
+    // Groups that are due in the same second share their round trips.
+    const earlyMs = (this.#owner.runtime.clock.monotonicMs() + waitMs) % recheck.alignMs
+    this.#recheckTimer = this.#schedule(Math.ceil(waitMs - earlyMs), () => {
       this.#recheckIn(waitMs)
       this.#isOpen = true
       this.#owner.onChange(this)
