@@ -88,88 +88,85 @@ function forwardStatus(step: StepState, { isOver, parkedAt }: TimelineContext): 
   return isFailingStep(step) ? 'retrying' : 'waiting'
 }
 
+function compensationStatus(step: StepState, isRunning: boolean): string {
+  if (isRunning) return isFailingStep(step) ? 'retrying' : 'running'
+  if (step.status === 'undone') return 'completed'
+  return step.status === 'skipped' ? 'skipped' : 'failed'
+}
+
+function toForwardStep(step: StepState, context: TimelineContext): WorkStep {
+  const { name, status, startedAtMs, endedAtMs, attempts } = step
+  const history = toAttempts(step.failed).filter(({ phase }) => phase === undefined)
+  return {
+    type: 'step',
+    label: name,
+    facts: branchFacts(step, attempts),
+    status: forwardStatus(step, context),
+    startedAtMs,
+    endedAtMs: status === 'running' ? undefined : endedAtMs,
+    value: step.result === undefined ? undefined : { json: step.result },
+    attemptList: withLastError(history, forwardError(step, context), attempts, endedAtMs),
+  }
+}
+
+/** @returns `undefined` if the step's compensation has not begun. */
+function toCompensation(step: StepState, { parkedAt }: TimelineContext): WorkStep | undefined {
+  const { name, status, undoAttempts, undoStartedAtMs, undoEndedAtMs } = step
+  if (undoAttempts === undefined) return undefined
+  const history = toAttempts(step.failed).filter(({ phase }) => phase !== undefined)
+  const isRunning = status === 'undoing' && parkedAt !== name
+  const lastError = undoEndedAtMs === undefined ? undefined : step.error
+  return {
+    type: 'compensation',
+    label: name,
+    facts: branchFacts(step, undoAttempts),
+    startedAtMs: undoStartedAtMs,
+    status: compensationStatus(step, isRunning),
+    endedAtMs: isRunning ? undefined : undoEndedAtMs,
+    attemptList: withLastError(history, lastError, undoAttempts, undoEndedAtMs),
+  }
+}
+
+/** The steps in their order, and then the compensations in theirs, which is the reverse. */
 export function sagaTimeline(
   steps: readonly StepState[],
   context: TimelineContext,
 ): readonly WorkStep[] {
-  const forward = steps.map((step): WorkStep => {
-    const { name, status, startedAtMs, endedAtMs, attempts } = step
-    const history = toAttempts(step.failed).filter(({ phase }) => phase === undefined)
-    return {
-      type: 'step',
-      label: name,
-      facts: branchFacts(step, attempts),
-      status: forwardStatus(step, context),
-      startedAtMs,
-      endedAtMs: status === 'running' ? undefined : endedAtMs,
-      value: step.result === undefined ? undefined : { json: step.result },
-      attemptList: withLastError(history, forwardError(step, context), attempts, endedAtMs),
-    }
-  })
-  const compensations = steps.toReversed().flatMap((step): WorkStep[] => {
-    const { name, status, undoAttempts, undoStartedAtMs, undoEndedAtMs } = step
-    if (undoAttempts === undefined) return []
-    const history = toAttempts(step.failed).filter(({ phase }) => phase !== undefined)
-    const isRunning = status === 'undoing' && context.parkedAt !== name
-    const ended = status === 'undone' ? 'completed' : status === 'skipped' ? status : 'failed'
-    return [
-      {
-        type: 'compensation',
-        label: name,
-        facts: branchFacts(step, undoAttempts),
-        startedAtMs: undoStartedAtMs,
-        status: isRunning ? (isFailingStep(step) ? 'retrying' : 'running') : ended,
-        endedAtMs: isRunning ? undefined : undoEndedAtMs,
-        attemptList: withLastError(
-          history,
-          undoEndedAtMs === undefined ? undefined : step.error,
-          undoAttempts,
-          undoEndedAtMs,
-        ),
-      },
-    ]
-  })
+  const forward = steps.map((step) => toForwardStep(step, context))
+  const compensations = steps.toReversed().flatMap((step) => toCompensation(step, context) ?? [])
   return [...forward, ...compensations]
 }
 
-const branchStatuses: Readonly<Record<string, string>> = {
-  done: 'completed',
-  undone: 'rolled-back',
+function branchStatus(step: BranchState, context: TimelineContext, hasEnded: boolean): string {
+  if (context.parkedAt === step.name) return 'failed'
+  if (isFailingBranch(step)) return hasEnded ? 'failed' : 'retrying'
+  if (step.status === 'waiting') return context.isOver ? 'not-run' : 'not-started'
+  if (step.status === 'done') return 'completed'
+  return step.status === 'undone' ? 'rolled-back' : step.status
 }
 
 export function commitTimeline(
   steps: readonly BranchState[],
-  { isOver, parkedAt }: TimelineContext,
+  context: TimelineContext,
   hasEnded: boolean,
 ): readonly WorkStep[] {
-  const failing = hasEnded ? 'failed' : 'retrying'
   return steps.map((step) => {
-    const { name, status, startedAtMs, endedAtMs, result, error, failed, attempts } = step
-    const branchStatus =
-      status === 'waiting'
-        ? isOver
-          ? 'not-run'
-          : 'not-started'
-        : (branchStatuses[status] ?? status)
+    const { name, startedAtMs, endedAtMs, result, error, failed, attempts } = step
     const history = toAttempts(failed).map(({ phase, ...attempt }) => ({
       ...attempt,
       error: `${phase}: ${attempt.error}`,
     }))
     const isInHistory = error?.message === failed?.at(-1)?.error.message
+    const lastError = isInHistory ? undefined : error
     return {
       type: 'participant',
       label: name,
       startedAtMs,
       endedAtMs,
       facts: branchFacts(step, attempts, 'Phase 2 attempts'),
-      status: parkedAt === name ? 'failed' : isFailingBranch(step) ? failing : branchStatus,
+      status: branchStatus(step, context, hasEnded),
       value: result === undefined ? undefined : { json: result },
-      attemptList: withLastError(
-        history,
-        isInHistory ? undefined : error,
-        Math.max(1, attempts),
-        endedAtMs,
-      ),
+      attemptList: withLastError(history, lastError, Math.max(1, attempts), endedAtMs),
     }
   })
 }

@@ -39,7 +39,7 @@ import { commitTimeline, sagaTimeline } from './timeline.ts'
 type StoredDecision = Decision<never, never>
 
 interface Description {
-  readonly way: string
+  readonly protocol: string
   readonly timeline: readonly WorkStep[]
   /** The actions that are allowed while it is parked. */
   readonly parkedActions: readonly WorkAction[]
@@ -58,7 +58,7 @@ function describeSaga({ state, epoch, outcome }: StoredSaga): Description {
   const pivot = state?.steps[state.shape?.indexOf('p') ?? -1]
   const rollBack = state !== null && isParkedAtPivot(state) ? (['roll-back'] as const) : []
   return {
-    way: 'saga',
+    protocol: 'saga',
     timeline: sagaTimeline(listSteps(state?.steps ?? []), {
       isOver,
       parkedAt: parked?.step,
@@ -71,21 +71,22 @@ function describeSaga({ state, epoch, outcome }: StoredSaga): Description {
   }
 }
 
+function parkedActionsOfCommit(stored: StoredCommit): readonly WorkAction[] {
+  if (isBlocked(stored)) return ['force']
+  return stored.outcome ? ['retry', 'skip', 'force'] : ['retry', 'force']
+}
+
 function describeCommit(stored: StoredCommit): Description {
   const { state, outcome } = stored
   const context = { isOver: outcome !== undefined, parkedAt: state?.parked?.step }
   return {
-    way: state?.way ?? 'commit',
+    protocol: state?.way ?? 'commit',
     timeline: commitTimeline(
       state ? listBranches(withRegistrations(state, stored.requests).steps) : [],
       context,
       stored.status === 'settled',
     ),
-    parkedActions: isBlocked(stored)
-      ? ['force']
-      : outcome
-        ? ['retry', 'skip', 'force']
-        : ['retry', 'force'],
+    parkedActions: parkedActionsOfCommit(stored),
     canCancel: outcome === undefined && state?.arbiter === undefined && !state?.isVoteOver,
     canForce: state?.isDeferred === true,
   }
@@ -99,7 +100,7 @@ function describeChoreography(stored: Decision<ChoreographyState, End>): Descrip
     status: error === undefined ? 'received' : 'failed',
     attemptList: error === undefined ? [] : [{ status: 'failed', error }],
   }))
-  return { way: 'choreography', timeline, parkedActions: ['force'], canCancel: false }
+  return { protocol: 'choreography', timeline, parkedActions: ['force'], canCancel: false }
 }
 
 export const transactionFamilies: readonly TransactionFamily[] = [
@@ -171,66 +172,100 @@ export function toEntry(stored: StoredDecision): WorkEntry {
   }
 }
 
+const hasEnded = ({ status }: WorkEntry): boolean => status !== 'running' && status !== 'parked'
+
 /** Without the input, which may be in a record of its own. */
 export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
-  const family = familyOf(stored)
   const entry = toEntry(stored)
-  const { way: protocol, timeline, parkedActions, canCancel, canForce } = family.describe(stored)
-  const { status, atMs } = entry
-  const { epoch, owner } = stored
-  const { version, startedAtMs, traceparent, parked, steps = [] } = Object(stored.state)
+  const description = familyOf(stored).describe(stored)
+  const failure = hasEnded(entry) ? undefined : progressOf(stored)?.failure
   const view = toTransactionView(stored)
-  const reason = status === 'discarded' ? discardedNote : reasonOf(view)
-  const hasEnded = status !== 'running' && status !== 'parked'
-  const { decision } = view
-  const failure = hasEnded ? undefined : progressOf(stored)?.failure
-  const facts: (WorkFact | false)[] = [
-    { label: 'Kind', text: version === undefined ? protocol : `${protocol}, version ${version}` },
-    decision !== undefined && { label: 'Decision', text: decision },
-    failure !== undefined && {
-      label: 'Failing step',
-      text: `${failure.step}, attempt ${failure.attempts}`,
-    },
-    ...Object.entries(view.tags ?? {}).map(([name, text]) => ({ label: `Tag ${name}`, text })),
-    startedAtMs !== undefined && { label: 'Started', atMs: startedAtMs },
-    status !== 'running' && atMs !== undefined && { label: hasEnded ? 'Ended' : 'Parked', atMs },
-    hasEnded &&
-      atMs !== undefined &&
-      startedAtMs !== undefined && { label: 'Duration', durationMs: atMs - startedAtMs },
-    owner !== undefined && { label: 'Running in', text: owner },
-    // The first owner has epoch 1. A later one may be the same process, after a backoff or a retry.
-    epoch > 1 &&
-      protocol !== 'choreography' && {
-        label: 'Resumed',
-        text: epoch === 2 ? 'once' : `${epoch - 1} times`,
-      },
-    typeof traceparent === 'string' && { label: 'Trace', traceId: traceparent.split('-')[1] },
-  ]
-  const inDoubt = (steps as readonly { name: string; status: string; doubt?: boolean }[]).filter(
-    (step) => step.doubt && ['failed', 'waiting'].includes(step.status),
-  )
-  const notes = [
-    ...(reason === undefined ? [] : [`${reasonLabels[status]}: ${reason}`]),
-    ...inDoubt.map(({ name }) => `An attempt of "${name}" may have taken effect.`),
-    ...listRequested(stored).map(
-      (kind) =>
-        `A ${kind} is requested. A process that defines this transaction has yet to carry it out.`,
-    ),
-  ]
-  const runningActions: WorkAction[] = canForce ? ['force'] : canCancel ? ['cancel'] : []
-  const mayDiscard = stored.status === 'settled' && status !== 'discarded'
-  const endedActions: WorkAction[] = mayDiscard ? ['discard'] : []
-  const actions = status === 'parked' ? parkedActions : hasEnded ? endedActions : runningActions
-  const parkedStep = actions.includes('skip') ? parked?.step : undefined
+  const transaction = { ...view, ...(failure && { failure }) }
+  const actions = allowedActions(stored, entry, description)
   return {
     ...entry,
     actions,
-    parkedStep,
-    transaction: { ...view, ...(failure && { failure }) },
-    facts: facts.filter((fact) => fact !== false),
-    timeline,
-    notes,
+    parkedStep: actions.includes('skip') ? Object(stored.state).parked?.step : undefined,
+    transaction,
+    facts: [
+      ...progressFacts(stored, description, view, failure),
+      ...executionFacts(stored, description, entry),
+    ],
+    timeline: description.timeline,
+    notes: listNotes(stored, entry, view),
   }
+}
+
+function allowedActions(
+  stored: StoredDecision,
+  { status }: WorkEntry,
+  { parkedActions, canCancel, canForce }: Description,
+): readonly WorkAction[] {
+  if (status === 'parked') return parkedActions
+  if (status === 'running') {
+    if (canForce) return ['force']
+    return canCancel ? ['cancel'] : []
+  }
+  const mayDiscard = stored.status === 'settled' && status !== 'discarded'
+  return mayDiscard ? ['discard'] : []
+}
+
+function progressFacts(
+  stored: StoredDecision,
+  { protocol }: Description,
+  { decision, tags = {} }: TransactionView,
+  failure: { readonly step: string; readonly attempts: number } | undefined,
+): WorkFact[] {
+  const { version } = Object(stored.state)
+  const kind = version === undefined ? protocol : `${protocol}, version ${version}`
+  const facts: WorkFact[] = [{ label: 'Kind', text: kind }]
+  if (decision !== undefined) facts.push({ label: 'Decision', text: decision })
+  if (failure !== undefined)
+    facts.push({ label: 'Failing step', text: `${failure.step}, attempt ${failure.attempts}` })
+  for (const [name, text] of Object.entries(tags)) facts.push({ label: `Tag ${name}`, text })
+  return facts
+}
+
+/** When and where it has run. */
+function executionFacts(
+  { state, epoch, owner }: StoredDecision,
+  { protocol }: Description,
+  entry: WorkEntry,
+): WorkFact[] {
+  const { startedAtMs, traceparent } = Object(state)
+  const { status, atMs } = entry
+  const facts: WorkFact[] = []
+  if (startedAtMs !== undefined) facts.push({ label: 'Started', atMs: startedAtMs })
+  if (status === 'parked' && atMs !== undefined) facts.push({ label: 'Parked', atMs })
+  if (hasEnded(entry) && atMs !== undefined) {
+    facts.push({ label: 'Ended', atMs })
+    if (startedAtMs !== undefined) facts.push({ label: 'Duration', durationMs: atMs - startedAtMs })
+  }
+  if (owner !== undefined) facts.push({ label: 'Running in', text: owner })
+  // The first owner has epoch 1. A later one may be the same process, after a backoff or a retry.
+  if (epoch > 1 && protocol !== 'choreography')
+    facts.push({ label: 'Resumed', text: epoch === 2 ? 'once' : `${epoch - 1} times` })
+  if (typeof traceparent === 'string')
+    facts.push({ label: 'Trace', traceId: traceparent.split('-')[1] })
+  return facts
+}
+
+function listNotes(stored: StoredDecision, { status }: WorkEntry, view: TransactionView): string[] {
+  const notes: string[] = []
+  const reason = status === 'discarded' ? discardedNote : reasonOf(view)
+  if (reason !== undefined) notes.push(`${reasonLabels[status]}: ${reason}`)
+  const steps: readonly { name: string; status: string; doubt?: boolean }[] =
+    Object(stored.state).steps ?? []
+  for (const step of steps) {
+    const isInDoubt = step.doubt && ['failed', 'waiting'].includes(step.status)
+    if (isInDoubt) notes.push(`An attempt of "${step.name}" may have taken effect.`)
+  }
+  for (const kind of listRequested(stored)) {
+    notes.push(
+      `A ${kind} is requested. A process that defines this transaction has yet to carry it out.`,
+    )
+  }
+  return notes
 }
 
 const discardedNote = 'only its outcome is kept, so that its id cannot run again.'

@@ -33,6 +33,7 @@ import type {
   WorkAction,
   WorkDetail,
   WorkEntry,
+  WorkFact,
   WorkSource,
   WorkStatus,
 } from '../types.ts'
@@ -75,17 +76,7 @@ function allowedActions({ status, state, owner, requests }: StoredWebhook): read
 }
 
 function toDetail(stored: StoredWebhook): WorkDetail {
-  const {
-    to,
-    body,
-    sinceMs,
-    answer: response,
-    attempts,
-    reason,
-    traceparent,
-    history = [],
-  } = stored.state
-  const canRetry = stored.status === 'open'
+  const { to, body, isDiscarded, history = [] } = stored.state
   const values = [
     { label: 'URL', value: { json: to } },
     { label: 'Body', value: toWorkValue(() => JSON.parse(body)) },
@@ -93,33 +84,39 @@ function toDetail(stored: StoredWebhook): WorkDetail {
   return {
     ...toEntry(stored),
     actions: allowedActions(stored),
-    facts: [
-      { label: 'Receiver', text: new URL(to).host },
-      { label: 'Sent or last retried', atMs: sinceMs },
-      { label: 'Attempts', text: String(attempts) },
-      ...(response === undefined ? [] : [{ label: 'Last HTTP status', text: String(response) }]),
-      ...(traceparent === undefined
-        ? []
-        : [{ label: 'Trace', traceId: traceparent.split('-')[1] }]),
-    ],
-    values: stored.state.isDiscarded ? [] : values,
+    facts: listFacts(stored.state),
+    values: isDiscarded ? [] : values,
     attemptList: history.map(({ attempt, atMs, error }) => ({
       attempt,
       endedAtMs: atMs,
       error,
       status: error === undefined ? 'completed' : 'failed',
     })),
-    notes: [
-      ...(reason === undefined
-        ? []
-        : [
-            `Given up: ${reason}. ${canRetry ? 'It can be retried for 30 days.' : 'Its 30 days for a retry are over.'}`,
-          ]),
-      ...(stored.requests.length > 0
-        ? ['A retry is requested. A process that defines this webhook will send it.']
-        : []),
-    ],
+    notes: listNotes(stored),
   }
+}
+
+function listFacts({ to, sinceMs, attempts, answer, traceparent }: WebhookState): WorkFact[] {
+  const facts: WorkFact[] = [
+    { label: 'Receiver', text: new URL(to).host },
+    { label: 'Sent or last retried', atMs: sinceMs },
+    { label: 'Attempts', text: String(attempts) },
+  ]
+  if (answer !== undefined) facts.push({ label: 'Last HTTP status', text: String(answer) })
+  if (traceparent !== undefined) facts.push({ label: 'Trace', traceId: traceparent.split('-')[1] })
+  return facts
+}
+
+function listNotes({ status, state, requests }: StoredWebhook): string[] {
+  const notes: string[] = []
+  if (state.reason !== undefined) {
+    const retry =
+      status === 'open' ? 'It can be retried for 30 days.' : 'Its 30 days for a retry are over.'
+    notes.push(`Given up: ${state.reason}. ${retry}`)
+  }
+  if (requests.length > 0)
+    notes.push('A retry is requested. A process that defines this webhook will send it.')
+  return notes
 }
 
 export async function openWebhookSource(node: HoldfastNode): Promise<WorkSource> {
@@ -143,25 +140,28 @@ function createSource(node: HoldfastNode, records: RecordStore): DecisionSource 
 
   async function apply(name: string, selected: Selected, action: WorkAction): Promise<Verdict> {
     const key = keyOf(name, selected.id)
-    const record = key === undefined ? undefined : await records.get(decisionSpace, key)
+    if (key === undefined) return gone
+    const record = await records.get(decisionSpace, key)
     const webhook = record && tryParseDecision(record)
-    if (key === undefined || record === undefined || webhook === undefined) return gone
+    if (record === undefined || webhook === undefined) return gone
     const entry = toEntry(webhook)
     if (!isAsShown(selected, entry)) return changed(entry.status)
     if (webhook.requests.length > 0) return skipped('an attempt was requested before')
     if (webhook.owner !== undefined) return skipped('it is being sent')
     if (!allowedActions(webhook).includes(action)) return notAllowed(entry.status)
-    if (action === 'discard' && webhook.outcome === 'delivered')
-      return (await discardEndedWebhook({ runtime: node.runtime, records }, key))
-        ? applied
-        : changed()
+    if (action === 'discard' && webhook.outcome === 'delivered') {
+      const isDiscarded = await discardEndedWebhook({ runtime: node.runtime, records }, key)
+      return isDiscarded ? applied : changed()
+    }
     if (action === 'discard') {
       const deletion = { space: decisionSpace, key, expected: record.version, expiresInMs: 0 }
-      return (await records.put(deletion)) === undefined ? changed() : applied
+      const version = await records.put(deletion)
+      return version === undefined ? changed() : applied
     }
     // Any request makes it due. Only a redrive also restarts its time limit.
     const request = { id: action === 'retry' ? redriveRequest : action, body: null }
-    if ((await store.request(key, request, webhook.epoch)) !== 'stored') return changed()
+    const result = await store.request(key, request, webhook.epoch)
+    if (result !== 'stored') return changed()
     return requested('a process that defines it has yet to send it')
   }
 
@@ -178,8 +178,8 @@ function createSource(node: HoldfastNode, records: RecordStore): DecisionSource 
     find: async (id) => (await lists.find(id)).map(toEntry),
     async show(name, id) {
       const key = keyOf(name, id)
-      const webhook =
-        key === undefined ? undefined : await store.find<WebhookState, WebhookEnd>(key)
+      if (key === undefined) return undefined
+      const webhook = await store.find<WebhookState, WebhookEnd>(key)
       return webhook && toDetail(webhook)
     },
   }
