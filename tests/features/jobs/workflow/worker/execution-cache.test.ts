@@ -124,9 +124,9 @@ it(
   withWorkflows(async ({ node }) => {
     const caches = ['a', 'b'].map((name) => new ExecutionCache({ options: { node, name } }))
     const ids = [...'0123456789']
-    const count = () => caches.flatMap(({ has }) => ids.filter(has)).length
-    for (const { keep } of caches)
-      for (const id of ids) keep({ id, input: '' }, executionOf(entries, 10_000_000))
+    const count = () => caches.flatMap((cache) => ids.filter((id) => cache.has(id))).length
+    for (const cache of caches)
+      for (const id of ids) cache.keep({ id, input: '' }, executionOf(entries, 10_000_000))
     expect(count()).toBe(6)
     caches[0].keep({ id: 'huge', input: '' }, executionOf(entries, 100_000_000))
     expect([caches[0].has('huge'), count()]).toEqual([false, 6])
