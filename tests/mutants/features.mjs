@@ -136,8 +136,8 @@ export const features = [
     'watchdog-never-due',
     'choreography',
     'src/features/transactions/choreography/watchdog.ts',
-    'ownership.giveUp({ state, answered: handledRequestIds, dueInMs })',
-    'ownership.giveUp({ state, answered: handledRequestIds })',
+    'release(state, remainingMs)',
+    'release(state)',
     'a choreography that is stuck raises no alarm',
   ),
   mutant(

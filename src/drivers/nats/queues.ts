@@ -84,9 +84,8 @@ export function natsQueues(
     }
     if (!(await managed.admit())) return 'full'
     const envelope = { message, publishedAtMs: runtime.clock.wallMs(), attempts: 0 }
-    await (delayMs > 0
-      ? managed.put(managed.delayed, { ...envelope, delayMs })
-      : managed.put(managed.ready, envelope))
+    if (delayMs > 0) await managed.put(managed.delayed, { ...envelope, delayMs })
+    else await managed.put(managed.ready, envelope)
     return 'stored'
   }
 
@@ -103,7 +102,8 @@ export function natsQueues(
     async publish(queue, message) {
       try {
         const published = await publish(queue, message)
-        if (full.size > 0 && full.delete(queue)) sending(queue).recovered()
+        const wasFull = full.delete(queue)
+        if (wasFull) sending(queue).recovered()
         return published
       } catch (error) {
         if (!(error instanceof LimitExceededError)) throw error

@@ -3,15 +3,7 @@
  * messages of one tick.
  */
 
-import { errorMessage } from '../../../core/errors/describe-error.ts'
-import {
-  CancelledError,
-  type HoldfastError,
-  KeyReusedError,
-  LimitExceededError,
-  OutcomeUnknownError,
-  outcomeOf,
-} from '../../../core/errors/errors.ts'
+import { CancelledError, KeyReusedError, LimitExceededError } from '../../../core/errors/errors.ts'
 import type { Span } from '../../../core/observability/observer.ts'
 import { messageAttributes } from '../../../core/observability/tracing/conventions.ts'
 import { childSpanOptions } from '../../../core/observability/tracing/propagation.ts'
@@ -24,6 +16,7 @@ import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { createPageTurns, isPaged, type PageTurns } from '../dispatch/body-pages.ts'
+import { requireAllStored, sendError } from '../dispatch/send-errors.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import {
   buildHeaders,
@@ -62,6 +55,7 @@ export function createSender<Payload>(
 ): Sender<Payload> {
   const { name, node } = queue
   const { runtime, observer } = node
+  const destination = { kind: 'queue', name } as const
   const labels = { queue: name }
   const spanName = `send ${name}`
   const publish = createPublisher(queue, payloads)
@@ -176,7 +170,7 @@ export function createSender<Payload>(
       try {
         await sendOne(id, payload, options)
       } catch (error) {
-        throw outcomeOf(error) === 'unknown' ? unknownOutcomeError(name, [[0, id]], error) : error
+        throw sendError(destination, id, error)
       }
       observer.count('queueSent', labels)
       return { id }
@@ -209,11 +203,7 @@ export function createSender<Payload>(
           const toSend = body instanceof Promise ? body.then(build) : build(body)
           return store(toSend, item.id, options, turns)
         })
-        const results = await Promise.allSettled(stored)
-        const failed = results.flatMap((result, index) =>
-          result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
-        )
-        if (failed.length > 0) throw batchError(name, ids, failed)
+        await requireAllStored(destination, ids, stored)
       })
       observer.count('queueSent', labels, ids.length)
     },
@@ -269,44 +259,5 @@ function idReusedError(queue: string, id: string | undefined): KeyReusedError {
   return new KeyReusedError(
     `queue "${queue}" already has the id "${id}" with another payload or key; use a new id, or throttle: true to keep only the first message`,
     { details: { queue, id } },
-  )
-}
-
-interface SendFailure {
-  readonly index: number
-  readonly error: unknown
-}
-
-/** If none was stored, the first error says so. Otherwise the caller must know which to send again. */
-function batchError(
-  queue: string,
-  ids: readonly string[],
-  failed: readonly SendFailure[],
-): unknown {
-  const isDefinite = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
-  if (isDefinite && failed.length === ids.length) return failed[0]?.error
-  const affected = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
-  return unknownOutcomeError(queue, affected, failed[0]?.error, isDefinite)
-}
-
-function unknownOutcomeError(
-  queue: string,
-  affected: readonly (readonly [index: number, id: string])[],
-  cause: unknown,
-  isDefinite = false,
-): HoldfastError {
-  const outcome = isDefinite
-    ? 'were not stored, and the others were; details.indexes lists them'
-    : 'may not have been stored; send again with the same id'
-  return new OutcomeUnknownError(
-    `${affected.length} of the messages for queue "${queue}" ${outcome}: ${errorMessage(cause)}`,
-    {
-      cause,
-      details: {
-        queue,
-        ids: affected.map(([, id]) => id),
-        indexes: affected.map(([index]) => index),
-      },
-    },
   )
 }

@@ -7,7 +7,7 @@
  */
 import type { LogEntry, LogStore, Position, StoredEntry } from '../../../core/ports/log-store.ts'
 import { sizeOfMessage } from '../../../core/primitives/calls/read-ahead.ts'
-import { createIdTimes, type IdTimes } from '../dispatch/id-times.ts'
+import { IdTimes } from '../dispatch/id-times.ts'
 import { digestOf } from '../queue/payloads.ts'
 import type { IdSnapshots, SnapshotHead, SnapshotLayer } from './id-snapshots.ts'
 import { pageSize } from './page-buffers.ts'
@@ -78,7 +78,7 @@ interface Layer {
 
 const openLayer = (stored: SnapshotLayer): Layer => ({
   stored,
-  times: createIdTimes(windowMs),
+  times: new IdTimes(windowMs),
   unloaded: new Set(Array.from({ length: stored.parts }, (_, part) => part)),
 })
 
@@ -87,7 +87,7 @@ export class HandledIds {
   /** The newest first. */
   readonly #layers: Layer[]
   /** The ids that are in no layer, and the size of their entries. */
-  #own = { times: createIdTimes(windowMs), count: 0, size: 0 }
+  #own = { times: new IdTimes(windowMs), count: 0, size: 0 }
   #unsureUntilMs: number
   #lastMs: number
   /** Each entry is looked up and then added, and is hashed only once. */
@@ -164,7 +164,7 @@ export class HandledIds {
     for (const [part, bytes] of times.split(parts, this.#lastMs).entries())
       await limit(() => this.#snapshots.writePart(stored, part, bytes))
     this.#layers.unshift({ stored, times, unloaded: new Set() })
-    this.#own = { times: createIdTimes(windowMs), count: 0, size: 0 }
+    this.#own = { times: new IdTimes(windowMs), count: 0, size: 0 }
     const next = {
       unsureUntilMs: this.#unsureUntilMs,
       layers: this.#layers.map((layer) => layer.stored),

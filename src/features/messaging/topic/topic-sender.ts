@@ -2,8 +2,6 @@
  * The sending side of a topic. It preserves call order, and the store batches the messages of one tick.
  */
 
-import { errorMessage } from '../../../core/errors/describe-error.ts'
-import { type HoldfastError, OutcomeUnknownError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { Span } from '../../../core/observability/observer.ts'
 import { messageAttributes } from '../../../core/observability/tracing/conventions.ts'
 import { childSpanOptions } from '../../../core/observability/tracing/propagation.ts'
@@ -16,6 +14,7 @@ import {
 import type { LogEntry } from '../../../core/ports/log-store.ts'
 import type { RunningCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { createPageTurns } from '../dispatch/body-pages.ts'
+import { requireAllStored, sendError } from '../dispatch/send-errors.ts'
 import {
   buildHeaders,
   checkHeaders,
@@ -77,6 +76,7 @@ export function createTopicSender<Payload>(
 ): TopicSender<Payload> {
   const { name, node } = log
   const { runtime, observer } = node
+  const destination = { kind: 'topic', name } as const
   const labels = { topic: name }
   const sendSubject = `send() of topic "${name}"`
   const listedSubject = `a message in sendAll() of topic "${name}"`
@@ -150,7 +150,7 @@ export function createTopicSender<Payload>(
           (span) => append(body, id, options ?? {}, span),
         )
       } catch (error) {
-        throw outcomeOf(error) === 'unknown' ? unknownOutcomeError(name, [[0, id]], error) : error
+        throw sendError(destination, id, error)
       } finally {
         end()
       }
@@ -183,37 +183,9 @@ export function createTopicSender<Payload>(
             turns.tried(attempt)
             return attempt
           })
-          const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
-            result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
-          )
-          const [first] = failed
-          if (first === undefined) return
-          const isDefinite = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
-          if (isDefinite && failed.length === ids.length) throw first.error
-          const affected = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
-          throw unknownOutcomeError(name, affected, first.error, isDefinite)
+          await requireAllStored(destination, ids, stored)
         })
         observer.count('topicSent', labels, ids.length)
       }),
   }
-}
-
-function unknownOutcomeError(
-  topic: string,
-  affected: readonly (readonly [index: number, id: string])[],
-  cause: unknown,
-  isDefinite = false,
-): HoldfastError {
-  const outcome = isDefinite
-    ? 'were not stored, and the others were; details.indexes lists them'
-    : 'may not have been stored; send again with the same id'
-  const details = {
-    topic,
-    ids: affected.map(([, id]) => id),
-    indexes: affected.map(([index]) => index),
-  }
-  return new OutcomeUnknownError(
-    `${affected.length} of the messages for topic "${topic}" ${outcome}: ${errorMessage(cause)}`,
-    { cause, details },
-  )
 }

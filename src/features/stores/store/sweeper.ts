@@ -46,15 +46,17 @@ export function createSweeper(node: HoldfastNode, options: SweeperOptions): Swee
   }
 
   async function sweepPage(isTimer: boolean): Promise<void> {
+    if (isTimer && signal.aborted) return
     // During an outage only the timer retries, so that writes do not wait for it.
-    if (isTimer ? signal.aborted : outage.isFailing) return
+    if (!isTimer && outage.isFailing) return
     timer?.cancel()
     wasUsed = !isTimer
     try {
       const nextInMs = (await outage.track(sweep(limit))) ?? Number.POSITIVE_INFINITY
       limit = Math.min(pageMax, 2 * limit)
-      const idleMs = Math.max(nextInMs, intervalMs, idlePollMs)
-      schedule(nextInMs === 0 ? 0 : wasUsed ? intervalMs : idleMs)
+      if (nextInMs === 0) schedule(0)
+      else if (wasUsed) schedule(intervalMs)
+      else schedule(Math.max(nextInMs, intervalMs, idlePollMs))
     } catch {
       // `outage` has reported it. A page of large values may have been too much for one statement.
       limit = Math.ceil(limit / 8)

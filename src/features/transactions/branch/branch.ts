@@ -79,6 +79,16 @@ const handlerNames = [
   'prepare',
   'ifNotApplied',
 ] as const
+/** The handlers that go together, in the order of `handlerNames`. */
+const handlerSets = [
+  'try,confirm,cancel',
+  'try,confirm,cancel,ifNotApplied',
+  'run',
+  'run,ifNotApplied',
+  'run,compensate',
+  'run,compensate,ifNotApplied',
+  'prepare',
+]
 
 /** Callers send what the schema takes, and handlers get its output. */
 interface Accepting<Sent> {
@@ -150,7 +160,7 @@ export function branch(node: HoldfastNode, name: string, definition: object): Lo
   } = options
   requireDatabase(subject, options)
   const given = handlerNames.filter((handler) => options[handler] !== undefined)
-  if (!/^(prepare|(try,confirm,cancel|run(,compensate)?)(,ifNotApplied)?)$/.test(given.join())) {
+  if (!handlerSets.includes(given.join())) {
     throw new InvalidArgumentError(
       `${subject} has the handlers { ${given.join(', ')} }; expected { try, confirm, cancel }, { run, compensate }, { run } or { prepare }`,
     )
@@ -201,6 +211,19 @@ function idempotencyKeyOf(id: string, { operation }: BranchCall): string {
   return operation === 'confirm' || operation === 'cancel' ? toIdempotencyKey(id, operation) : id
 }
 
+function createExecutor(
+  node: HoldfastNode,
+  name: string,
+  options: AnyOptions,
+  retainMs: number,
+  stopped: AbortSignal,
+) {
+  if (options.prepare) return xaExecutor(node, name, options, retainMs, stopped)
+  if (isBatchDatabase(options.database))
+    return batchExecutor(node, name, options as never, retainMs)
+  return barrierExecutor(node, name, options, retainMs)
+}
+
 function createBranch(
   node: HoldfastNode,
   name: string,
@@ -208,10 +231,8 @@ function createBranch(
   limitMs: number,
   retainMs: number,
 ): LocalBranch & Part {
-  const {
-    observer,
-    runtime: { timers },
-  } = node
+  const { observer } = node
+  const { timers } = node.runtime
   const subject = `branch "${name}"`
   const calls = trackCalls(node, subject)
   const deadlines = new Set<AbortController>()
@@ -225,11 +246,7 @@ function createBranch(
       for (const deadline of deadlines) deadline.abort(reason)
     },
   })
-  const executor = options.prepare
-    ? xaExecutor(node, name, options, retainMs, stopped)
-    : isBatchDatabase(options.database)
-      ? batchExecutor(node, name, options as never, retainMs)
-      : barrierExecutor(node, name, options, retainMs)
+  const executor = createExecutor(node, name, options, retainMs, stopped)
   const protocols: BranchProtocol[] = options.run ? ['saga', 'msg'] : [options.try ? 'tcc' : 'xa']
   const start = openOnce(() => executor.start().then(() => true))
 

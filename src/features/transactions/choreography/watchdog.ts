@@ -53,7 +53,7 @@ export async function runWatchdog(
   watchdog: Watchdog,
   ownership: Ownership<ChoreographyState, End>,
 ): Promise<void> {
-  const { node, deadlines, overdue } = watchdog
+  const { node } = watchdog
   const { clock } = node.runtime
   const handledRequestIds = ownership.requests.map(({ id }) => id)
   const state = withEvents(ownership.state, ownership.requests)
@@ -67,18 +67,20 @@ export async function runWatchdog(
     await ownership.settle(end, state)
     return
   }
-  if (parked?.isHandled) return ownership.giveUp({ state, answered: handledRequestIds })
+  /** Stores the state and releases it, until the next event or until `dueInMs` is over. */
+  const release = (next: ChoreographyState, dueInMs?: number) =>
+    ownership.giveUp({
+      state: next,
+      answered: handledRequestIds,
+      ...(dueInMs !== undefined && { dueInMs }),
+    })
+  if (parked?.isHandled) return release(state)
   if (parked === undefined) {
-    const dueInMs = clampRemainingMs(state.deadlineMs - clock.wallMs(), watchdog.timeoutMs)
-    if (dueInMs > 0) return ownership.giveUp({ state, answered: handledRequestIds, dueInMs })
+    const remainingMs = clampRemainingMs(state.deadlineMs - clock.wallMs(), watchdog.timeoutMs)
+    if (remainingMs > 0) return release(state, remainingMs)
     const behindMs = await watchdog.behindMs(state.deadlineMs)
-    if (behindMs > 0) {
-      return ownership.giveUp({
-        state,
-        answered: handledRequestIds,
-        dueInMs: Math.ceil(Math.min(backlogRecheckMs, 200 + behindMs / 10)),
-      })
-    }
+    if (behindMs > 0)
+      return release(state, Math.ceil(Math.min(backlogRecheckMs, 200 + behindMs / 10)))
     // The write picks up any events that have arrived since this check began.
     await ownership.save(state, handledRequestIds)
     if (ownership.requests.length > 0) return runWatchdog(watchdog, ownership)
@@ -89,32 +91,30 @@ export async function runWatchdog(
     node.observer.event('choreographyTimedOut', { choreography: name, id })
     node.emit('transactionParked', { name, id, step: events.at(-1)?.step ?? '' })
   }
-  const limits = {
+  const ending = await callOverdue(watchdog, ownership, id)
+  if (ending.kind === 'done') return release({ ...state, parked: { isHandled: true } })
+  const reason = ending.kind === 'refused' ? ending.reason : ending.kind
+  const error = ending.kind === 'failed' ? ending.error.message : reason
+  const unhandled = { ...state, parked: { isHandled: false, error } }
+  // An attempt that a stop has cut short is no failure, and the next owner repeats it at once.
+  if (ending.kind === 'cut') return release(unhandled, 0)
+  const fields = ending.kind === 'failed' ? stepErrorFields(ending.error) : { error }
+  node.observer.event('transactionStepFailed', { name, id, step: 'overdue', ...fields })
+  await release(unhandled, overdueRetryMs)
+}
+
+function callOverdue(
+  { node, deadlines, overdue }: Watchdog,
+  ownership: Ownership<ChoreographyState, End>,
+  id: string,
+) {
+  const { clock } = node.runtime
+  return attemptStep(async ({ signal }) => discardResult(await overdue(id, { signal })), {
     clock,
     deadlines,
     ownership,
     timeoutMs: overdueTimeoutMs,
     isCancelled: () => false,
-  }
-  const ending = await attemptStep(
-    async ({ signal }) => discardResult(await overdue(id, { signal })),
-    limits,
-  )
-  if (ending.kind === 'done')
-    return ownership.giveUp({
-      state: { ...state, parked: { isHandled: true } },
-      answered: handledRequestIds,
-    })
-  const reason = ending.kind === 'refused' ? ending.reason : ending.kind
-  const error = ending.kind === 'failed' ? ending.error.message : reason
-  if (ending.kind !== 'cut') {
-    const fields = ending.kind === 'failed' ? stepErrorFields(ending.error) : { error }
-    node.observer.event('transactionStepFailed', { name, id, step: 'overdue', ...fields })
-  }
-  await ownership.giveUp({
-    state: { ...state, parked: { isHandled: false, error } },
-    answered: handledRequestIds,
-    dueInMs: ending.kind === 'cut' ? 0 : overdueRetryMs,
   })
 }
 

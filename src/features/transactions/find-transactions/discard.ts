@@ -41,15 +41,16 @@ export async function discardTransaction(context: DecisionContext, key: string):
   return hasWritten
 }
 
-/** Each function lists the fields that stay, so that a new field cannot outlive a discard by mistake. */
 function toTombstone(key: string, document: DecisionDocument): DecisionDocument {
-  const strip = key.startsWith(sagaPrefix)
-    ? stripSaga
-    : key.startsWith(commitPrefix)
-      ? stripCommit
-      : stripChoreography
+  const strip = stripperOf(key)
   const { state, outcome } = strip(document.state as never, document.outcome as never)
   return { ...document, requests: [], state, outcome: { ...outcome, isDiscarded: true } }
+}
+
+/** Each function lists the fields that stay, so that a new field cannot outlive a discard by mistake. */
+function stripperOf(key: string) {
+  if (key.startsWith(sagaPrefix)) return stripSaga
+  return key.startsWith(commitPrefix) ? stripCommit : stripChoreography
 }
 
 function stripSaga(state: SagaState | null, { outcome, endedAtMs }: SagaEnd) {

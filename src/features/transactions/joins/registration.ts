@@ -101,29 +101,28 @@ function toBranch(
   const remote = own && steps[own.parent ?? state.steps.indexOf(own)]?.remote
   if (protocol === 'xa' && own && remote && fields.url === remote.addressOf('xa', 'commit'))
     return { ...branch, name: own.name }
-  const urlOf = (field: string): string => {
-    const url = orBadRequest(() => parseHttpUrl(field, fields[field]))
-    if (url.href.length > urlLengthMax)
-      throw new Rejection(400, `${field} is longer than ${urlLengthMax} characters`)
-    if (joins.allows(url)) return url.href
-    throw new Rejection(
-      403,
-      `${field} (${url.origin}${url.pathname}) is not permitted by joins.allow`,
-    )
-  }
+  const urlOf = (field: string) => toAllowedUrl(joins, field, fields[field])
   const urls =
     protocol === 'tcc'
       ? { confirm: urlOf('confirm'), cancel: urlOf('cancel') }
       : { commit: urlOf('url'), rollback: urlOf('url') }
-  const address = orBadRequest(() => joins.remoteOf(urls)).addressOf(
-    expected,
-    protocol === 'tcc' ? 'confirm' : 'commit',
-  )
+  const callee = orBadRequest(() => joins.remoteOf(urls))
+  const address = callee.addressOf(expected, protocol === 'tcc' ? 'confirm' : 'commit')
+  const joined = { ...branch, address, joined: { urls, data } }
   // A `branch` registers again to report that the first phase was rejected.
-  const rejection = /^4\d\d$/.test(String(fields.rejected_with)) && {
-    rejectedWith: Number(fields.rejected_with),
-  }
-  return { ...branch, address, joined: { urls, data }, ...rejection }
+  const wasRejected = /^4\d\d$/.test(String(fields.rejected_with))
+  return wasRejected ? { ...joined, rejectedWith: Number(fields.rejected_with) } : joined
+}
+
+function toAllowedUrl(joins: Joins, field: string, value: unknown): string {
+  const url = orBadRequest(() => parseHttpUrl(field, value))
+  if (url.href.length > urlLengthMax)
+    throw new Rejection(400, `${field} is longer than ${urlLengthMax} characters`)
+  if (joins.allows(url)) return url.href
+  throw new Rejection(
+    403,
+    `${field} (${url.origin}${url.pathname}) is not permitted by joins.allow`,
+  )
 }
 
 function withBranch(

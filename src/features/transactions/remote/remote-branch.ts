@@ -1,6 +1,7 @@
 /**
  * The caller's handle of a branch in another service: over HTTP, over RPC, or in this process.
  */
+
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   CancelledError,
@@ -30,6 +31,7 @@ import type {
 import { upstreamName } from '../../../core/runtime/http/client.ts'
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { Fetch } from './fetch-sender.ts'
 import {
   type HeaderValues,
@@ -124,25 +126,14 @@ export function remoteBranch<Input = unknown, Result = unknown>(
       ).slice(0, 12)
     },
     async send(caller, request) {
-      const { protocol, operation, gid, signal, timeoutMs } = request
+      const { protocol, operation, gid, signal } = request
       const address = transport.addressOf(protocol, operation)
       if (signal?.aborted) {
         throw new CancelledError(`the request to ${address} was not sent`, { cause: signal.reason })
       }
       const given =
         typeof source === 'function'
-          ? toHeaders(
-              await limitCall(
-                caller.runtime,
-                {
-                  subject: `the headers function for ${address}`,
-                  signal,
-                  timeoutMs,
-                  outcome: 'not-applied',
-                },
-                () => callHeaders(address, source, request),
-              ),
-            )
+          ? toHeaders(await computeHeaders(caller.runtime, address, source, request))
           : source
       const attributes = { 'holdfast.branch.address': address, 'holdfast.branch.gid': gid }
       return caller.observer.span(
@@ -252,17 +243,22 @@ function localTransport({ name, rpc }: LocalBranch<unknown, unknown>): Transport
   }
 }
 
-async function callHeaders<Input>(
+/** Calls the user's function within the limits of the request, which has not been sent if this fails. */
+function computeHeaders<Input>(
+  runtime: Runtime,
   address: string,
   headers: HeadersFunction<Input>,
-  { input, id, operation }: BranchRequest<Input>,
+  { input, id, operation, signal, timeoutMs }: BranchRequest<Input>,
 ): Promise<GivenHeaders> {
-  try {
-    const parsed = input instanceof JsonText ? (fromBody(input.text) as Input) : input
-    return await headers({ input: parsed, id, operation })
-  } catch (cause) {
-    throw new UnavailableError(`the headers function for ${address} threw`, { cause })
-  }
+  const subject = `the headers function for ${address}`
+  return limitCall(runtime, { subject, signal, timeoutMs, outcome: 'not-applied' }, async () => {
+    try {
+      const parsed = input instanceof JsonText ? (fromBody(input.text) as Input) : input
+      return await headers({ input: parsed, id, operation })
+    } catch (cause) {
+      throw new UnavailableError(`${subject} threw`, { cause })
+    }
+  })
 }
 
 /** Errors show no value. */

@@ -88,11 +88,9 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
     uses.flatMap((use) =>
       use.kind === kind && use.name !== '' && !isOnOtherEngine(keys, use) ? use.name : [],
     )
-  const [queues, logs, jobs] = [
-    await openStore('queues'),
-    await openStore('logs'),
-    await openStore('jobs'),
-  ]
+  const queues = await openStore('queues')
+  const logs = await openStore('logs')
+  const jobs = await openStore('jobs')
   if (queues) yield* queues.storedValues?.(current) ?? queuedValues(scan, queues, namesOf('queue'))
   if (logs) yield* logs.storedValues?.(current) ?? loggedValues(logs, namesOf('log'))
   if (jobs && (await jobs.names()).length > 0) {

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { createIdTimes } from '../../../../src/features/messaging/dispatch/id-times.ts'
+import { IdTimes } from '../../../../src/features/messaging/dispatch/id-times.ts'
 
 it('knows exactly the ids of its window, however many there are', () => {
-  const times = createIdTimes(30_000)
+  const times = new IdTimes(30_000)
   const wrong = []
   for (let atMs = 0; atMs < 60_000; atMs++) {
     if (times.get(`order-${atMs}`, atMs) !== undefined) wrong.push(atMs)
