@@ -291,10 +291,8 @@ function requirePublishing<Event>(
   topic: Topic<unknown>,
   options: PublishEventsOptions<Event, unknown>,
 ): void {
-  if (
-    getTopicInternals(`the first argument of ${subject}`, topic).log.node.namespace !==
-    node.namespace
-  ) {
+  const { log } = getTopicInternals(`the first argument of ${subject}`, topic)
+  if (log.node.namespace !== node.namespace) {
     throw new InvalidArgumentError(
       `${subject} got a topic of another namespace; expected one of "${node.namespace}"`,
     )

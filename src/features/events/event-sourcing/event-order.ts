@@ -50,8 +50,11 @@ export async function assignPositions(
   path: string,
   limit: number,
 ): Promise<void> {
-  if (dialect === 'postgres') await query(assignOnPostgres(limit), path, path)
-  if (dialect !== 'mysql') return
+  if (dialect === 'sqlite') return
+  if (dialect === 'postgres') {
+    await query(assignOnPostgres(limit), path, path)
+    return
+  }
   const rows = await query(findOnMysql(limit), path, path)
   if (rows[0] === undefined) return
   const list = `[${rows.map(({ seq }) => seq)}]`

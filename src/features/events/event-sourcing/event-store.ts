@@ -165,6 +165,17 @@ export function createEventStore<Event>(
     }
   }
 
+  function notifyOfAppend(database: DatabaseStore): void {
+    appended.notify()
+    if (isNotifying) return
+    isNotifying = true
+    const notifyOthers = (): void => {
+      isNotifying = false
+      database.notify(topic)
+    }
+    timers.schedule(notifyEveryMs, notifyOthers, { background: true })
+  }
+
   return {
     name,
     path,
@@ -198,15 +209,7 @@ export function createEventStore<Event>(
       const added = answer?.rows.find((one) => Number(one.revision ?? revision) === revision)
       const seq = answer?.insertId ?? added?.seq
       if (seq === undefined) return undefined
-      appended.notify()
-      if (!isNotifying) {
-        isNotifying = true
-        const notify = (): void => {
-          isNotifying = false
-          database.notify(topic)
-        }
-        timers.schedule(notifyEveryMs, notify, { background: true })
-      }
+      notifyOfAppend(database)
       return String(seq)
     },
     async read(after) {
@@ -215,9 +218,11 @@ export function createEventStore<Event>(
       const page = await readPage(async (limit) =>
         (await query(sql.readFrom(limit), path, after.position)).map(parseCommand),
       )
-      const commands = [...page.rows]
       const isLast = !page.isFull
-      if (after.position === 0 || commands.shift()?.id === after.id) return { commands, isLast }
+      if (after.position === 0) return { commands: [...page.rows], isLast }
+      // The page begins at the cursor, whose id shows whether the history was replaced.
+      const [atCursor, ...commands] = page.rows
+      if (atCursor?.id === after.id) return { commands, isLast }
       throw new CorruptDataError(
         `${subject} lacks command "${after.id}" at position ${after.position}, which the read model has; ` +
           'if the events were restored from a backup, call rebuild()',

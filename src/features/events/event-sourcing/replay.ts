@@ -67,6 +67,7 @@ export function createReplayer<State, Event>(
     let revision = 0
     let replayed = 0
     let isSnapshotErased = false
+    // Only the first query asks for the snapshot. The next ones read further pages, or begin anew if it is unreadable.
     for (let slot = snapshots?.slot ?? noSlot; ; slot = noSlot) {
       const wanted = [...stream, slot]
       const values = [...wanted, ...stream, ...wanted, revision, ...stream, id]

@@ -39,9 +39,11 @@ export function createOwnerIndex(
         value: record.identifier ?? unidentified,
         expiresInMs: ttlMs,
       }
-      let expected: bigint | 'absent' = 'absent'
-      while ((await records.put({ ...entry, expected })) === undefined)
+      for (let expected: bigint | 'absent' = 'absent'; ; ) {
+        const written = await records.put({ ...entry, expected })
+        if (written !== undefined) break
         expected = (await records.get(space, entry.key))?.version ?? 'absent'
+      }
     }
   }
 

@@ -139,13 +139,12 @@ export function createSessionRecords(
 
   async function deleteIfLoggedOut(key: string): Promise<void> {
     const records = await storage()
-    for (
-      let stored = await records.get(space, key);
-      stored;
-      stored = await records.get(space, key)
-    ) {
+    for (;;) {
+      const stored = await records.get(space, key)
+      if (stored === undefined) return
       if (!(await isAnyLoggedOut(decodeRecord(`a session of "${name}"`, stored.value)))) return
-      if (await records.put({ space, key, expected: stored.version, expiresInMs: 0 })) return
+      const deleted = await records.put({ space, key, expected: stored.version, expiresInMs: 0 })
+      if (deleted) return
     }
   }
 

@@ -38,17 +38,17 @@ export async function dropAbandonedRebuilds(
     return next.generation === atStart?.generation ? patienceMs.rollback : patienceMs.otherVersion
   }
 
+  /** The own version always runs, so only heartbeats tell whether anybody works on its copy. */
+  const hasProjector = async (next: Checkpoint): Promise<boolean> =>
+    next.version !== version && isRunning(projector, leases, next.version)
+
   async function check(): Promise<void> {
     // The projector reads the same, and reports what fails.
-    const { live, next } = await model
-      .checkpoints()
-      .catch(() => ({ live: undefined, next: undefined }))
-    if (undropped !== undefined && live && undropped.generation !== next?.generation)
+    const found = await model.checkpoints().catch(() => undefined)
+    const next = found?.next
+    if (found !== undefined && undropped !== undefined && undropped.generation !== next?.generation)
       await drop(undropped)
-    const isUnattended =
-      next !== undefined &&
-      model.isOwn(live) &&
-      (next.version === version || !(await isRunning(projector, leases, next.version)))
+    const isUnattended = found && next && model.isOwn(found.live) && !(await hasProjector(next))
     if (!isUnattended) {
       still = undefined
       return

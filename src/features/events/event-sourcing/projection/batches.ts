@@ -104,8 +104,10 @@ export function createBatches<Tx>(
       const context = { aggregate, revision, at: new Date(atMs), id, metadata, isRebuild }
       const call = (work: () => unknown): unknown =>
         isRebuild ? runAsReplay(tx as object, () => callUser(work)) : callUser(work)
-      if (isErasure && !canErase(model)) throw cannotEraseError(name)
-      if (isErasure) yield call(() => model.erase?.(tx, key, names, context))
+      if (isErasure) {
+        if (!canErase(model)) throw cannotEraseError(name)
+        yield call(() => model.erase?.(tx, key, names, context))
+      }
       for (const event of events) {
         yield call(() => model.apply(tx, event, key, names, context))
         // A command cannot be split, however many events it has.
@@ -126,12 +128,14 @@ export function createBatches<Tx>(
     applied: readonly Decoded[],
   ): Steps<() => void> {
     const erased = role === 'live' ? applied.filter(({ command }) => command.isErasure) : []
-    if (erased.length > 0) yield* joined(tx, noteErasure(model))
-    const tables = erased.length > 0 ? (yield* joined(tx, findRetiredTables(model))).join(', ') : ''
+    if (erased.length === 0) return () => {}
+    yield* joined(tx, noteErasure(model))
+    const tables = (yield* joined(tx, findRetiredTables(model))).join(', ')
+    if (tables === '') return () => {}
     return () => {
       for (const { command } of erased) {
-        const fields = { projection: name, aggregate, key: command.key }
-        if (tables !== '') node.observer.event('projectionErasureIncomplete', { ...fields, tables })
+        const fields = { projection: name, aggregate, key: command.key, tables }
+        node.observer.event('projectionErasureIncomplete', fields)
       }
     }
   }
@@ -203,19 +207,25 @@ function holdBack(
   batch: readonly Decoded[],
 ): { due: readonly Decoded[]; rows: readonly ParkedRow[] } {
   let rows = before
-  const due = batch.filter(({ command }) => {
-    const stream = { aggregate, key: command.key }
+  const due: Decoded[] = []
+  for (const decoded of batch) {
+    const { key, revision, isErasure } = decoded.command
+    const stream = { aggregate, key }
     const own = findParked(rows, copy.role, stream)
-    // An erasure voids what is waiting. The next copy must also skip what the live one has not yet sent.
-    const isHeld =
-      hasFailed ||
-      (own !== undefined && !command.isErasure) ||
-      (copy.role === 'next' && lacksRevision(findParked(rows, 'live', stream), command.revision))
-    if (isHeld && own === undefined && copy.role === 'live') requireRoom(model, rows)
-    const row = isHeld ? (own ?? newParkedRow(copy, stream, true, nowMs)) : undefined
-    if (own ?? row) rows = replaceRow(rows, own, row && withSkipped(row, command.revision))
-    return !isHeld
-  })
+    // An erasure voids what is waiting.
+    const isParked = own !== undefined && !isErasure
+    // The next copy must also skip what the live one has not yet sent.
+    const isUnsent =
+      copy.role === 'next' && lacksRevision(findParked(rows, 'live', stream), revision)
+    if (hasFailed || isParked || isUnsent) {
+      if (own === undefined && copy.role === 'live') requireRoom(model, rows)
+      const row = own ?? newParkedRow(copy, stream, true, nowMs)
+      rows = replaceRow(rows, own, withSkipped(row, revision))
+    } else {
+      if (own !== undefined) rows = replaceRow(rows, own, undefined)
+      due.push(decoded)
+    }
+  }
   return { due, rows }
 }
 

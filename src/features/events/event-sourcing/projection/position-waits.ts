@@ -114,22 +114,29 @@ export function createPositionWaiter({
       if (isPassed(live)) wakes.notify()
     })
     ended.addEventListener('abort', unlisten)
+
+    async function isVisible(): Promise<boolean> {
+      targets ??= await locate(sources, seq)
+      if (targets === undefined) return false
+      const isErasure = targets.some((at) => at.isErasure)
+      if (isErasure && !canErase) throw cannotEraseError(name)
+      // A notification saves the poll, unless the command may be among those of a parked key.
+      if (!isErasure && notified && !notified.hasGaps && isPassed(notified)) return true
+      polling ??= poll()
+      const reached = await polling
+      const answers = await Promise.all(targets.map((at) => includes(reached, at, seq)))
+      if (answers.includes(false)) return false
+      if (!isErasure || !hasTables) return true
+      // The rows of an erased key may last until a rebuild has replaced the tables.
+      unerased ??= await model.unerasedGeneration()
+      if (reached.live.generation <= unerased) return false
+      await requireNoRetiredTables()
+      return true
+    }
+
     for (let round = 1; !ended.aborted; round += 1) {
       try {
-        targets ??= await locate(sources, seq)
-        if (targets !== undefined) {
-          const isErasure = targets.some((at) => at.isErasure)
-          if (isErasure && !canErase) throw cannotEraseError(name)
-          if (!isErasure && notified && !notified.hasGaps && isPassed(notified)) return
-          polling ??= poll()
-          const reached = await polling
-          const answers = await Promise.all(targets.map((at) => includes(reached, at, seq)))
-          if (!answers.includes(false)) {
-            if (!isErasure || !hasTables) return
-            unerased ??= await model.unerasedGeneration()
-            if (reached.live.generation > unerased) return await requireNoRetiredTables()
-          }
-        }
+        if (await isVisible()) return
       } catch (error) {
         // Any other failure ends in the caller's timeout, and the projector reports the outage.
         if (outcomeOf(error) === 'invalid') throw error

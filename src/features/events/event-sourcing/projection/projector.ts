@@ -19,7 +19,7 @@ import {
 } from './applier.ts'
 import { type Checkpoint, type Checkpoints, origin } from './checkpoint-table.ts'
 import type { GuardedWork } from './crash-guard.ts'
-import { createRebuild, type Rebuild, reportRetired } from './rebuild.ts'
+import { Rebuild, reportRetired } from './rebuild.ts'
 import { isBusy } from './transactions.ts'
 
 /** Change notifications can be lost, and some databases have none. */
@@ -56,12 +56,19 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
   const { timers, clock } = node.runtime
   const { guarded } = tenure
   const wakes = notifier(timers)
-  const takeOver = createTakeover(projector, tenure)
-  const retryParked = createParkedRetries(projector)
-  const rebuildErased = createErasureRebuilds(projector, guarded)
+  const takeover = new Takeover(projector, tenure)
+  const parkedRetries = new ParkedRetries(projector)
+  const erasureRebuilds = new ErasureRebuilds(projector, guarded)
   const unlistens: (() => void)[] = []
   let live: Checkpoint | undefined
   let refreshedMs = 0
+
+  async function reportProgress(): Promise<void> {
+    await guarded.survived()
+    health.recovered()
+    tenure.onProgress()
+  }
+
   try {
     for (const source of sources) unlistens.push(await source.listen(wakes.notify))
     for (let emptyPolls = 0; tenure.isHeld(); ) {
@@ -71,35 +78,23 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
         refreshedMs = clock.monotonicMs()
         live = model.isOwn(found.live) ? found.live : undefined
         if (live === undefined) {
-          const pauseMs = await takeOver(found)
-          await guarded.survived()
-          health.recovered()
-          tenure.onProgress()
+          const pauseMs = await takeover.step(found)
+          await reportProgress()
           await sleep(timers, pauseMs, { signal: stopped, background: pauseMs > 0 })
           continue
         }
       }
-      let isIdle = true
-      let hasErased = false
-      emptyPolls += 1
-      for (const source of sources) {
-        const page = await health.watch(source.read(live.cursors.get(source.name) ?? origin))
-        live = await applyPage(projector, live, source, page.commands, guarded)
-        if (page.commands.length > 0) emptyPolls = 1
-        hasErased ||= page.commands.some(({ isErasure }) => isErasure)
-        isIdle &&=
-          page.isLast && live !== undefined && remaining(live, source, page.commands).length === 0
-        if (live === undefined) break
+      const round = await applyRound(projector, live, guarded)
+      live = round.live
+      emptyPolls = round.hadCommands ? 1 : emptyPolls + 1
+      if (live?.hasGaps) await parkedRetries.retryDue(live)
+      if (live && projector.hasTables) {
+        const isRebuilding = await erasureRebuilds.step(live, round.hasErased)
+        // The step may have swapped the copies.
+        if (isRebuilding) live = undefined
       }
-      if (live?.hasGaps) await retryParked(live)
-      if (live && projector.hasTables && (await rebuildErased(live, hasErased))) {
-        live = undefined
-        isIdle = false
-      }
-      await guarded.survived()
-      health.recovered()
-      tenure.onProgress()
-      if (isIdle) {
+      await reportProgress()
+      if (live !== undefined && round.isCaughtUp) {
         const timeoutMs = exponentialMs(pollBackoff, emptyPolls)
         await wakes.wait({ timeoutMs, signal: stopped, background: true })
       } else await sleep(timers, 0) // SQLite answers at once, and would hold up the event loop
@@ -109,126 +104,188 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
   }
 }
 
-/** Returns a function that takes one step towards a live copy of this version, and returns the pause before the next. */
-function createTakeover(
-  projector: Projector,
-  { leases, guarded }: Tenure,
-): (found: Checkpoints) => Promise<number> {
-  const { node, name, version, model, health } = projector
-  const { clock } = node.runtime
-  let rebuild: Rebuild | undefined
-  let absentSinceMs: number | undefined
-  let hasWarned = false
+interface Round {
+  /** `undefined` if another process has moved the checkpoint. */
+  live: Checkpoint | undefined
+  hadCommands: boolean
+  hasErased: boolean
+  isCaughtUp: boolean
+}
 
-  async function mustYield({ live, next }: Checkpoints): Promise<boolean> {
-    const higher = [live.version, next?.version ?? 0].filter((other) => other > version)
-    if (higher.length > 0 && !hasWarned) {
-      const fields = { projection: name, version, stored: live.version }
-      node.observer.event('projectionVersionDiffered', fields)
-      hasWarned = true
-    }
-    if (higher.length === 0) return false
-    const checks = higher.map((other) => isRunning(projector, leases, other))
-    const isPresent = (await health.watch(Promise.all(checks))).includes(true)
-    absentSinceMs = isPresent ? undefined : (absentSinceMs ?? clock.monotonicMs())
-    return absentSinceMs === undefined || clock.monotonicMs() - absentSinceMs < absenceMinMs
+/** Applies one page of each aggregate to the live copy. */
+async function applyRound(
+  projector: Projector,
+  from: Checkpoint,
+  guarded: GuardedWork,
+): Promise<Round> {
+  const round: Round = { live: from, hadCommands: false, hasErased: false, isCaughtUp: true }
+  for (const source of projector.sources) {
+    if (round.live === undefined) break
+    const cursor = round.live.cursors.get(source.name) ?? origin
+    const { commands, isLast } = await projector.health.watch(source.read(cursor))
+    round.live = await applyPage(projector, round.live, source, commands, guarded)
+    round.hadCommands ||= commands.length > 0
+    round.hasErased ||= commands.some(({ isErasure }) => isErasure)
+    const isApplied =
+      round.live !== undefined && remaining(round.live, source, commands).length === 0
+    round.isCaughtUp &&= isLast && isApplied
+  }
+  return round
+}
+
+/** Works towards a live copy of this process's version. */
+class Takeover {
+  readonly #projector: Projector
+  readonly #tenure: Tenure
+  #rebuild: Rebuild | undefined
+  /** Since when no process of a higher version has been seen. */
+  #absentSinceMs: number | undefined
+  #hasWarned = false
+
+  constructor(projector: Projector, tenure: Tenure) {
+    this.#projector = projector
+    this.#tenure = tenure
   }
 
-  return async (found) => {
+  /** @returns the pause before the next step. */
+  async step(found: Checkpoints): Promise<number> {
+    const projector = this.#projector
+    const { name, version, model } = projector
     if (found.live.version === version) {
+      const followed = [...found.live.cursors.keys()].join(', ') || 'another aggregate'
       throw new ConfigurationError(
-        `the read model of the projection "${name}" follows ${[...found.live.cursors.keys()].join(', ') || 'another aggregate'}; expected a higher version after a change of from, or a call of rebuild()`,
+        `the read model of the projection "${name}" follows ${followed}; expected a higher version after a change of from, or a call of rebuild()`,
       )
     }
-    if (await mustYield(found)) return pollBackoff.capMs
-    let result: string | undefined
-    if (projector.hasTables) {
-      rebuild ??= createRebuild(projector)
-      try {
-        result = await rebuild.step(guarded)
-      } catch (error) {
-        // A blocked rebuild keeps the lease, because each other process would begin it anew.
-        if (isBusy(error) || (model.signature.isBlocked() && !isTooNew(error)))
-          return rebuild.delayMs(error)
-        throw error
-      }
-    } else reportRetired(projector, await model.adopt(found.live))
-    if (result === 'behind') return 0
-    rebuild = undefined
-    absentSinceMs = undefined
-    hasWarned = false
-    return result === 'replaced' ? pollBackoff.capMs : 0
+    if (await this.#mustYield(found)) return pollBackoff.capMs
+    if (!projector.hasTables) {
+      reportRetired(projector, await model.adopt(found.live))
+      this.#reset()
+      return 0
+    }
+    this.#rebuild ??= new Rebuild(projector)
+    const rebuild = this.#rebuild
+    try {
+      const result = await rebuild.step(this.#tenure.guarded)
+      if (result !== 'behind') this.#reset()
+      return result === 'replaced' ? pollBackoff.capMs : 0
+    } catch (error) {
+      // A blocked rebuild keeps the lease, because each other process would begin it anew.
+      const isBlocked = model.signature.isBlocked() && !isTooNew(error)
+      if (isBusy(error) || isBlocked) return rebuild.delayMs(error)
+      throw error
+    }
+  }
+
+  #reset(): void {
+    this.#rebuild = undefined
+    this.#absentSinceMs = undefined
+    this.#hasWarned = false
+  }
+
+  /** Whether a copy belongs to a higher version that is running, or was until a moment ago. */
+  async #mustYield({ live, next }: Checkpoints): Promise<boolean> {
+    const { node, name, version, health } = this.#projector
+    const { clock } = node.runtime
+    const higher = [live.version, next?.version ?? 0].filter((other) => other > version)
+    if (higher.length === 0) return false
+    if (!this.#hasWarned) {
+      const fields = { projection: name, version, stored: live.version }
+      node.observer.event('projectionVersionDiffered', fields)
+      this.#hasWarned = true
+    }
+    const checks = higher.map((other) => isRunning(this.#projector, this.#tenure.leases, other))
+    const isPresent = (await health.watch(Promise.all(checks))).includes(true)
+    if (isPresent) {
+      this.#absentSinceMs = undefined
+      return true
+    }
+    this.#absentSinceMs ??= clock.monotonicMs()
+    return clock.monotonicMs() - this.#absentSinceMs < absenceMinMs
   }
 }
 
-/**
- * Returns a function that takes one step of a rebuild if the live copy can have rows of an erased key, and says whether it did.
- * A failure delays only that rebuild.
- */
-function createErasureRebuilds(
-  projector: Projector,
-  guarded: GuardedWork,
-): (live: Checkpoint, hasErased: boolean) => Promise<boolean> {
-  const { node, model, stopped } = projector
-  const { clock } = node.runtime
-  let rebuild: Rebuild | undefined
-  let dueMs = Number.NEGATIVE_INFINITY
+/** Rebuilds while the live copy can have rows of an erased key. A failure delays only that rebuild. */
+class ErasureRebuilds {
+  readonly #projector: Projector
+  readonly #guarded: GuardedWork
+  #rebuild: Rebuild | undefined
+  #dueMs = Number.NEGATIVE_INFINITY
 
-  async function isOwed(live: Checkpoint): Promise<boolean> {
+  constructor(projector: Projector, guarded: GuardedWork) {
+    this.#projector = projector
+    this.#guarded = guarded
+  }
+
+  /** @returns whether it has taken a step of a rebuild. */
+  async step(live: Checkpoint, hasErased: boolean): Promise<boolean> {
+    const { node, stopped } = this.#projector
+    const { clock } = node.runtime
+    if (hasErased && this.#rebuild === undefined) this.#dueMs = Number.NEGATIVE_INFINITY
+    if (clock.monotonicMs() < this.#dueMs) return false
+    if (!(await this.#isOwed(live))) {
+      this.#rebuild = undefined
+      this.#dueMs = clock.monotonicMs() + refreshEveryMs
+      return false
+    }
+    this.#rebuild ??= new Rebuild(this.#projector)
+    const rebuild = this.#rebuild
+    try {
+      const result = await rebuild.step(this.#guarded)
+      if (result !== 'behind') this.#rebuild = undefined
+      return true
+    } catch (error) {
+      if (stopped.aborted || isTooNew(error)) throw error
+      this.#dueMs = clock.monotonicMs() + rebuild.delayMs(error)
+      return false
+    }
+  }
+
+  async #isOwed(live: Checkpoint): Promise<boolean> {
+    const { model } = this.#projector
     if ((await model.unerasedGeneration()) < live.generation) return false
     // The rebuild of another version replaces the rows too, and must not be discarded.
     const { next } = await model.checkpoints()
     return next === undefined || model.isOwn(next)
   }
-
-  return async (live, hasErased) => {
-    if (hasErased && rebuild === undefined) dueMs = Number.NEGATIVE_INFINITY
-    if (clock.monotonicMs() < dueMs) return false
-    if (!(await isOwed(live))) {
-      rebuild = undefined
-      dueMs = clock.monotonicMs() + refreshEveryMs
-      return false
-    }
-    const running = rebuild ?? createRebuild(projector)
-    rebuild = running
-    try {
-      if ((await running.step(guarded)) !== 'behind') rebuild = undefined
-      return true
-    } catch (error) {
-      if (stopped.aborted || isTooNew(error)) throw error
-      dueMs = clock.monotonicMs() + running.delayMs(error)
-      return false
-    }
-  }
 }
 
-/** Returns a function that retries the automatically parked keys whose backoff is over. */
-function createParkedRetries(projector: Projector): (live: Checkpoint) => Promise<void> {
-  const { clock } = projector.node.runtime
-  let backoffs = new Map<string, { readonly attempts: number; readonly dueMs: number }>()
-  let checkedMs = Number.NEGATIVE_INFINITY
-  const after = (attempts: number) => ({
-    attempts,
-    dueMs: clock.monotonicMs() + exponentialMs(parkedBackoff, attempts),
-  })
-  return async ({ generation }) => {
-    if (clock.monotonicMs() - checkedMs < parkedBackoff.baseMs) return
+/** Retries the automatically parked keys, each with its own backoff. */
+class ParkedRetries {
+  readonly #projector: Projector
+  /** By `streamId`. */
+  #backoffs = new Map<string, { readonly attempts: number; readonly dueMs: number }>()
+  #checkedMs = Number.NEGATIVE_INFINITY
+
+  constructor(projector: Projector) {
+    this.#projector = projector
+  }
+
+  async retryDue({ generation }: Checkpoint): Promise<void> {
+    const { node, model } = this.#projector
+    const { clock } = node.runtime
+    const backoffAfter = (attempts: number) => ({
+      attempts,
+      dueMs: clock.monotonicMs() + exponentialMs(parkedBackoff, attempts),
+    })
     const startMs = clock.monotonicMs()
-    const earlier = backoffs
-    backoffs = new Map()
-    for (const row of await projector.model.parked()) {
+    if (startMs - this.#checkedMs < parkedBackoff.baseMs) return
+    // A new map forgets the keys that are no longer parked.
+    const earlier = this.#backoffs
+    this.#backoffs = new Map()
+    for (const row of await model.parked()) {
       if (row.generation !== generation || !row.isAutomatic) continue
-      const backoff = earlier.get(streamId(row)) ?? after(1)
-      backoffs.set(streamId(row), backoff)
+      const backoff = earlier.get(streamId(row)) ?? backoffAfter(1)
+      this.#backoffs.set(streamId(row), backoff)
       // Many failing keys must leave time for the others.
       const hasTime = clock.monotonicMs() - startMs < parkedBackoff.baseMs
       if (backoff.dueMs > startMs || !hasTime) continue
       // A failure of an event has been reported, and the projector meets any other itself.
-      await catchUpKey(projector, row).catch((error: unknown) => {
+      await catchUpKey(this.#projector, row).catch((error: unknown) => {
         if (isTooNew(error)) throw error
       })
-      backoffs.set(streamId(row), after(backoff.attempts + 1))
+      this.#backoffs.set(streamId(row), backoffAfter(backoff.attempts + 1))
     }
-    checkedMs = clock.monotonicMs()
+    this.#checkedMs = clock.monotonicMs()
   }
 }

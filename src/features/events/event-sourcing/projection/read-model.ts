@@ -106,12 +106,10 @@ export function createReadModel<Tx>(
     await ensureSchema(node, database, projectionSchema)
     const path = await run(() => resolveCheckpointPath(definition, model.formerPath || undefined))
     if (path !== undefined) model.path = path
-    else
-      await requireNoRename(
-        node,
-        model,
-        await run(() => findOtherOwners(model, model.formerPath !== false)),
-      )
+    else {
+      const owners = await run(() => findOtherOwners(model, model.formerPath !== false))
+      await requireNoRename(node, model, owners)
+    }
     await copies.createLive()
     const { live } = await readStored()
     if (live.cursors.size > 0 || !isOwn(model, live)) return

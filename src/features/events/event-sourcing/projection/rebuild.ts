@@ -30,14 +30,7 @@ import { findResumed } from './parked-keys.ts'
 import type { RebuildStart } from './tables/copies.ts'
 import { isBusy } from './transactions.ts'
 
-export interface Rebuild {
-  /** Applies a page of each aggregate, and swaps if that was the last. */
-  step(guarded?: GuardedWork): Promise<'swapped' | 'replaced' | 'behind'>
-  /** Whether the latest step has come as far as the swap. */
-  maySwap(): boolean
-  /** Reports a failed step. @returns the pause before the next. */
-  delayMs(error: unknown): number
-}
+type StepResult = 'swapped' | 'replaced' | 'behind'
 
 const retries = { baseMs: 100, capMs: 5_000 }
 const blockedRetries = { baseMs: 100, capMs: 30_000 }
@@ -66,51 +59,67 @@ export function reportRetired({ node, name }: Projector, tables: readonly string
   node.observer.event('projectionTablesRetired', { projection: name, tables: tables.join(', ') })
 }
 
-export function createRebuild(projector: Projector, caller?: AbortSignal): Rebuild {
-  const { node, name, version, sources, model, stopped } = projector
-  const { observer, runtime } = node
-  const delays: Outage = trackOutage(node, {
-    task: `rebuild of projection "${name}"`,
-    fields: { projection: name },
-    failedEvent: 'projectionRebuildDelayed',
-    signal: stopped,
-  })
-  let start: RebuildStart | undefined
-  let maySwap = false
-  let failures = 0
-  let reportedMs = Number.NEGATIVE_INFINITY
+export class Rebuild {
+  readonly #projector: Projector
+  /** The signal of a caller of `rebuild()`. */
+  readonly #caller: AbortSignal | undefined
+  readonly #delays: Outage
+  #start: RebuildStart | undefined
+  #maySwap = false
+  #failures = 0
+  #reportedMs = Number.NEGATIVE_INFINITY
 
-  async function begin(discarded?: number): Promise<RebuildStart> {
-    const { live } = await readSettled(projector)
-    const heads = new Map<string, Cursor>()
-    for (const source of sources)
-      if (!live.cursors.has(source.name)) heads.set(source.name, await source.head())
-    return model.beginRebuild({ heads, signature: model.signature.text(), discarded })
-  }
-
-  /** Records the failure of an event in the signature. */
-  function applying<Result>(generation: number, work: Promise<Result>): Promise<Result> {
-    return work.catch(async (error: unknown) => {
-      // If this fails too, the cause is an outage, and the caller reports the first error.
-      if (mayBePoison(projector, error) && !isTooNew(error))
-        await model.signature.block(generation).catch(() => {})
-      throw error
+  constructor(projector: Projector, caller?: AbortSignal) {
+    const { node, name, stopped } = projector
+    this.#projector = projector
+    this.#caller = caller
+    this.#delays = trackOutage(node, {
+      task: `rebuild of projection "${name}"`,
+      fields: { projection: name },
+      failedEvent: 'projectionRebuildDelayed',
+      signal: stopped,
     })
   }
 
-  async function step(guarded?: GuardedWork): ReturnType<Rebuild['step']> {
-    start ??= await begin()
-    const { generation, dormant } = start
+  /** Whether the latest step has come as far as the swap. */
+  get maySwap(): boolean {
+    return this.#maySwap
+  }
+
+  /** Applies a page of each aggregate, and swaps if that was the last. */
+  async step(guarded?: GuardedWork): Promise<StepResult> {
+    const { node, name, version, model } = this.#projector
+    const result = await this.#advance(guarded)
+    // A swap that found a copy moved is no progress.
+    if (result === 'behind' && this.#maySwap) return result
+    this.#failures = 0
+    this.#delays.recovered()
+    if (result !== 'swapped') return result
+    model.signature.reset()
+    node.observer.event('projectionRebuilt', { projection: name, version })
+    return result
+  }
+
+  /** Reports a failed step. @returns the pause before the next. */
+  delayMs(error: unknown): number {
+    this.#failures += 1
+    const isBlocked = this.#projector.model.signature.isBlocked() && !isBusy(error)
+    const retryMs = exponentialMs(isBlocked ? blockedRetries : retries, this.#failures)
+    this.#delays.failed(error, { retryMs })
+    return retryMs
+  }
+
+  async #advance(guarded: GuardedWork | undefined): Promise<StepResult> {
+    const projector = this.#projector
+    const { sources, model } = projector
+    this.#start ??= await this.#begin()
+    const { generation, dormant } = this.#start
     let { live, next } = await readSettled(projector)
-    maySwap = false
+    this.#maySwap = false
     if (live.generation >= generation && model.isOwn(live)) return 'swapped'
     if (next?.generation !== generation) return 'replaced'
     await model.signature.renew(next)
-    if (runtime.clock.monotonicMs() - reportedMs >= reportEveryMs) {
-      reportedMs = runtime.clock.monotonicMs()
-      const fields = { projection: name, version, ...rebuildProgress(live, next, dormant) }
-      observer.event('projectionRebuildProgressed', fields)
-    }
+    this.#reportProgress(live, next, dormant)
     let isComplete = true
     for (const source of sources) {
       const end = endOfHistory(live, dormant, source.name)
@@ -119,7 +128,7 @@ export function createRebuild(projector: Projector, caller?: AbortSignal): Rebui
       })
       if (page === undefined) {
         // The events were restored since this copy was begun.
-        start = await begin(generation)
+        this.#start = await this.#begin(generation)
         return 'behind'
       }
       const commands: readonly PositionedCommand[] = page.commands.filter(
@@ -127,50 +136,61 @@ export function createRebuild(projector: Projector, caller?: AbortSignal): Rebui
       )
       // The store ends earlier than the live copy only after a restore.
       isComplete &&= page.isLast || (page.commands.at(-1)?.position ?? end) >= end
-      caller?.throwIfAborted()
-      next = await applying(generation, applyPage(projector, next, source, commands, guarded))
+      this.#caller?.throwIfAborted()
+      next = await this.#applying(generation, applyPage(projector, next, source, commands, guarded))
       if (next === undefined) return 'behind'
       isComplete &&= remaining(next, source, commands).length === 0
     }
     if (!isComplete) return 'behind'
     for (const row of findResumed(await model.parked()))
-      await applying(generation, catchUpKey(projector, row))
-    caller?.throwIfAborted()
-    maySwap = true
+      await this.#applying(generation, catchUpKey(projector, row))
+    this.#caller?.throwIfAborted()
+    return this.#swap(live, next)
+  }
+
+  async #begin(discarded?: number): Promise<RebuildStart> {
+    const { sources, model } = this.#projector
+    const { live } = await readSettled(this.#projector)
+    const heads = new Map<string, Cursor>()
+    for (const source of sources)
+      if (!live.cursors.has(source.name)) heads.set(source.name, await source.head())
+    return model.beginRebuild({ heads, signature: model.signature.text(), discarded })
+  }
+
+  /** Records the failure of an event in the signature. */
+  #applying<Result>(generation: number, work: Promise<Result>): Promise<Result> {
+    return work.catch(async (error: unknown) => {
+      // If this fails too, the cause is an outage, and the caller reports the first error.
+      if (mayBePoison(this.#projector, error) && !isTooNew(error))
+        await this.#projector.model.signature.block(generation).catch(() => {})
+      throw error
+    })
+  }
+
+  async #swap(live: Checkpoint, next: Checkpoint): Promise<StepResult> {
+    const { node, name, model } = this.#projector
+    this.#maySwap = true
     const swapped = await model.swap(live, next).catch(async (error: unknown) => {
       // If this fails too, the pause expires.
       if (live.phase === 'paused') await model.unpause(live).catch(() => {})
       throw error
     })
     if (swapped === undefined) return 'behind'
-    const { dropped, retired } = swapped
-    reportRetired(projector, retired)
-    if (dropped.length > 0)
-      observer.event('projectionObjectsDropped', { projection: name, objects: dropped.join(', ') })
+    reportRetired(this.#projector, swapped.retired)
+    if (swapped.dropped.length > 0) {
+      const objects = swapped.dropped.join(', ')
+      node.observer.event('projectionObjectsDropped', { projection: name, objects })
+    }
     return 'swapped'
   }
 
-  return {
-    async step(guarded) {
-      const result = await step(guarded)
-      if (result === 'behind' && maySwap) return result
-      failures = 0
-      delays.recovered()
-      if (result !== 'swapped') return result
-      model.signature.reset()
-      observer.event('projectionRebuilt', { projection: name, version })
-      return result
-    },
-    maySwap: () => maySwap,
-    delayMs(error) {
-      failures += 1
-      const retryMs = exponentialMs(
-        model.signature.isBlocked() && !isBusy(error) ? blockedRetries : retries,
-        failures,
-      )
-      delays.failed(error, { retryMs })
-      return retryMs
-    },
+  #reportProgress(live: Checkpoint, next: Checkpoint, dormant: Cursors): void {
+    const { node, name, version } = this.#projector
+    const nowMs = node.runtime.clock.monotonicMs()
+    if (nowMs - this.#reportedMs < reportEveryMs) return
+    this.#reportedMs = nowMs
+    const fields = { projection: name, version, ...rebuildProgress(live, next, dormant) }
+    node.observer.event('projectionRebuildProgressed', fields)
   }
 }
 
@@ -184,24 +204,26 @@ export async function rebuildNow(
   const signal = caller ? anySignal([stopped, caller]) : stopped
   const subject = `rebuild() of "${name}"`
   const limit = { subject, signal: caller, outcome: 'not-applied' } as const
-  const rebuild = createRebuild(projector, caller)
+  const rebuild = new Rebuild(projector, caller)
+  /** The error of a swap that may have happened, until a later step shows that it did not. */
   let unknownOutcome: unknown
   try {
     for (let failures = 0, delayMs = 0; ; ) {
       await sleep(node.runtime.timers, delayMs, { signal })
       delayMs = 0
-      const result = await limitCall(node.runtime, limit, () => calls.run(rebuild.step)).catch(
-        (error: unknown) => {
-          const isOpen = outcomeOf(error) === 'unknown' || caller?.aborted
-          if (!rebuild.maySwap()) unknownOutcome = undefined
-          else if (isOpen) unknownOutcome = error
-          if (!isBusy(error)) failures += 1
-          if (outcomeOf(error) === 'invalid' || failures === failuresMax || signal.aborted)
-            throw error
-          delayMs = rebuild.delayMs(error)
-        },
-      )
-      if (result === undefined) continue
+      let result: StepResult
+      try {
+        result = await limitCall(node.runtime, limit, () => calls.run(() => rebuild.step()))
+      } catch (error) {
+        const isUnknown = outcomeOf(error) === 'unknown' || caller?.aborted
+        if (!rebuild.maySwap) unknownOutcome = undefined
+        else if (isUnknown) unknownOutcome = error
+        if (!isBusy(error)) failures += 1
+        if (outcomeOf(error) === 'invalid' || failures === failuresMax || signal.aborted)
+          throw error
+        delayMs = rebuild.delayMs(error)
+        continue
+      }
       if (result === 'swapped') break
       unknownOutcome = undefined
       if (result === 'replaced')
@@ -217,9 +239,11 @@ export async function rebuildNow(
     })
   }
   // The rebuild has succeeded, whatever happens to the events that the old tables lacked.
-  await limitCall(node.runtime, limit, () =>
-    calls.run(() => applyBacklog(projector, signal)),
-  ).catch((error: unknown) => signal.aborted || rebuild.delayMs(error))
+  try {
+    await limitCall(node.runtime, limit, () => calls.run(() => applyBacklog(projector, signal)))
+  } catch (error) {
+    if (!signal.aborted) rebuild.delayMs(error) // reports it
+  }
 }
 
 /** Brings the live copy up to the commands that are stored now. */
