@@ -13,7 +13,7 @@ import { notifier } from '../../../core/runtime/notifier.ts'
 import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
 import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
 import { DeadRows } from './dead-rows.ts'
-import { createRelay, type Relay } from './relay.ts'
+import { Relay } from './relay.ts'
 import type { RelayLeases } from './relay-lease.ts'
 import type { RemoteDestination } from './remote-destination.ts'
 import type { startRemoteRelay } from './remote-relay.ts'
@@ -70,7 +70,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const run: DatabaseStore['run'] = (statement) => relayOutage.watch(database.run(statement))
   const watched = { dialect: database.dialect, run }
   const deadRows = new DeadRows({ ...options, database: watched })
-  const relay = createRelay({
+  const relay = new Relay({
     ...options,
     database: watched,
     deadRows,
@@ -126,11 +126,12 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
       emptyPolls = rowCount > 0 ? 0 : emptyPolls + 1
       if (everyMs > 0 && rowCount > 0 && !relay.hasBacklog()) await pause(everyMs)
       if (rowCount > 0) continue
-      if (relay.hasUnknownDestination()) {
-        handoverAtMs ??= clock.monotonicMs() + exponentialMs(handoverBackoff, ++handovers)
-      } else {
+      if (!relay.hasUnknownDestination()) {
         handoverAtMs = undefined
         handovers = 0
+      } else if (handoverAtMs === undefined) {
+        handovers += 1
+        handoverAtMs = clock.monotonicMs() + exponentialMs(handoverBackoff, handovers)
       }
       const leftMs = (handoverAtMs ?? Number.POSITIVE_INFINITY) - clock.monotonicMs()
       if (leftMs <= 0) return

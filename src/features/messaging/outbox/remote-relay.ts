@@ -17,9 +17,10 @@ import { sleep } from '../../../core/runtime/sleep.ts'
 import type { DeadRows, KeyedRow } from './dead-rows.ts'
 import type { Destination } from './destination.ts'
 import { deleteRows, parseKey, parseRow, type RowKey, selectBySeq } from './outbox-table.ts'
-import { batchMax, retryBackoff } from './relay.ts'
+import { batchMax } from './relay.ts'
 import { parseOrderKey, sendStored } from './stored-message.ts'
 import { selectKeys } from './target-index.ts'
+import { retryBackoff } from './target-pauses.ts'
 
 /** The waiting rows of one key, or one row without a key. */
 interface Lane {
@@ -64,7 +65,8 @@ function batched<Result>(run: (rows: readonly RowKey[]) => Promise<Result>) {
   const waiting: RowKey[] = []
   let last: Promise<Result> | undefined
   return (row: RowKey): Promise<Result> => {
-    if (waiting.push(row) === 1 || last === undefined)
+    waiting.push(row)
+    if (waiting.length === 1 || last === undefined)
       last = Promise.resolve(last).then(() => run(waiting.splice(0)))
     return last
   }
@@ -135,22 +137,32 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     const first = lane.rows[0] as RowKey
     const row = (await loadShared(first)).find((one) => keyText(one) === keyText(first))
     if (row === undefined || !deadRows.isCurrent(lane.epoch)) return undefined
-    if (deadRows.isBehind(row)) return void (await deadRows.addFollower(row, lane.epoch))
+    if (deadRows.isBehind(row)) {
+      await deadRows.addFollower(row, lane.epoch)
+      return undefined
+    }
     const endRequest = failing.has(lane) ? undefined : stalled.begin(() => row.message.length)
     try {
       await sendStored(node, destination, row, false)
       endRequest?.(true)
     } catch (error) {
       endRequest?.(false)
-      if (isRefusal(error) && deadRows.hasRoomFor(row)) return void (await deadRows.add(row, error))
-      const retryMs =
-        retryAfterMsOf(error) || backoffMs(retryBackoff, random, 'outbox-pause', ++lane.failures)
+      if (isRefusal(error) && deadRows.hasRoomFor(row)) {
+        await deadRows.add(row, error)
+        return undefined
+      }
+      const retryMs = retryAfterMsOf(error) || nextBackoffMs(lane)
       outage.failed(error, { id: row.id, retryMs: Math.round(retryMs) })
       return retryMs
     }
     await deleteShared(first)
     node.observer.count('outboxSent', { outbox: name }, 1)
     return undefined
+  }
+
+  function nextBackoffMs(lane: Lane): number {
+    lane.failures += 1
+    return backoffMs(retryBackoff, random, 'outbox-pause', lane.failures)
   }
 
   async function drain(lane: Lane): Promise<void> {
@@ -194,24 +206,28 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     for (const collection of [lanes, failing, known]) collection.clear()
   }
 
+  function enqueue({ seq, id, at, key }: KeyedRow, epoch: number): void {
+    const laneName = key === undefined ? `#${seq}` : `:${key}`
+    const lane = lanes.get(laneName) ?? { name: laneName, rows: [], epoch, failures: 0 }
+    lanes.set(laneName, lane)
+    known.add(keyText({ seq, id, at }))
+    lane.rows.push({ seq, id, at })
+    if (lane.rows.length === 1) track(drain(lane))
+  }
+
   async function scan(): Promise<void> {
     let lastEpoch = 0
     while (isActive()) {
       const epoch = await deadRows.refresh()
       if (epoch !== lastEpoch) await clearLanes()
       lastEpoch = epoch
-      const limit = Math.min(trackedMax, windowSize * (1 + Math.round(checkStuck() / windowSize)))
+      const stuckWindows = Math.round(checkStuck() / windowSize)
+      const limit = Math.min(trackedMax, windowSize * (1 + stuckWindows))
       // One statement, so that no row is seen without the earlier ones of its key.
       const { rows } = await database.run(selectKeys(database.dialect, path, target, limit))
       const unseen = rows.map(parseKey).filter((row) => !known.has(keyText(row)))
       while (unseen.length > 0 && isActive()) {
-        for (const { seq, id, at, key } of await load(unseen.splice(0, batchMax))) {
-          const laneName = key === undefined ? `#${seq}` : `:${key}`
-          const lane = lanes.get(laneName) ?? { name: laneName, rows: [], epoch, failures: 0 }
-          lanes.set(laneName, lane)
-          known.add(keyText({ seq, id, at }))
-          if (lane.rows.push({ seq, id, at }) === 1) track(drain(lane))
-        }
+        for (const row of await load(unseen.splice(0, batchMax))) enqueue(row, epoch)
       }
       // A long backlog is listed less often.
       if (rows.length > batchMax) await sleep(timers, Math.ceil(rows.length / 10), { signal })
