@@ -12,13 +12,14 @@ import {
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkCallOptions, checkSignalOption } from '../../../core/options/signal-option.ts'
-import type { HoldfastNode, Waiting } from '../../../core/ports/node.ts'
+import type { HoldfastNode, Part, Waiting } from '../../../core/ports/node.ts'
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { scopedKey } from '../ids/tool-part.ts'
+import type { RecordAddress } from './keyed-wakes.ts'
 import { awaitRecord, type Change, changeRecord } from './shared-record.ts'
 
 const names = optionNames<LatchOptions>(
@@ -76,81 +77,79 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
   const { parties, retainMs = weekMs } = options
   requireInteger(`parties of the latch "${name}"`, parties, 1, 1_000)
   requireInteger(`retainMs of the latch "${name}"`, retainMs, 1_000, 31_536_000_000)
+  checkOptionNames(node, `the latch "${name}"`, options, names)
+  return node.part('latch', name, options, () => createLatch(node, name, { parties, retainMs }))
+}
+
+function createLatch(
+  node: HoldfastNode,
+  name: string,
+  { parties, retainMs }: Required<LatchOptions>,
+): Latch & Part {
+  const { runtime, observer } = node
   const subject = `the latch "${name}"`
-  checkOptionNames(node, subject, options, names)
-  const recordKey = (key: string): string => {
-    requireText(`key of the latch "${name}"`, key, 200)
-    return scopedKey(name, key)
-  }
-  return node.part('latch', name, options, () => {
-    const calls = trackCalls(node, subject)
-    const part = createLifecycle(subject, { drain: calls.drain }).running
-    const pollOutage = trackOutage(node, {
-      task: `the wait for ${subject}`,
-      responseTimeoutMs: 3_000,
-      signal: part.signal,
-    })
-    return {
-      async countDown(key: string, countOptions: { readonly id: string }) {
-        const path = recordKey(key)
-        requireObject('options of countDown', countOptions, ['id'])
-        checkCallOptions(node, `countDown() of ${subject}`, countOptions, countNames)
-        const { id } = countOptions
-        requireText('id', id, 100)
-        part.signal.throwIfAborted()
-        function addParty(before: LatchRecord | undefined): Change<LatchRecord> | undefined {
-          const { ids = [], isOpen = false } = before ?? {}
-          const isNew = !ids.includes(id)
-          const count = ids.length + Number(isNew)
-          const isLast = count >= parties
-          if (isOpen || (!isNew && !isLast)) return undefined
-          // Each attempt parses the record anew, and a copy for each of its callers would cost their square.
-          if (isNew) ids.push(id)
-          const value = isLast ? { ids: [], isOpen: true, count } : { ids, isOpen }
-          return { value, expiresInMs: retainMs, wakes: isLast, isAwaited: true }
-        }
-        await calls.run(async () =>
-          changeRecord(
-            node.runtime,
-            await node.port('records'),
-            { space, key: path },
-            addParty,
-            part.signal,
-          ),
-        )
-      },
-      async wait(key: string, waitOptions?: Waiting) {
-        const path = recordKey(key)
-        requireOptions('options', waitOptions)
-        checkSignalOption(node, `wait() of ${subject}`, waitOptions)
-        const signals = waitOptions?.signal ? [part.signal, waitOptions.signal] : [part.signal]
-        let arrived = 0
-        function isOpen(record: LatchRecord | undefined): boolean {
-          const other = record?.count ?? parties
-          if (other < parties) node.observer.event('partiesDiffer', { name, key, parties, other })
-          arrived = record?.ids.length ?? 0
-          // Others may have counted towards a higher number.
-          return record?.isOpen === true || arrived >= parties
-        }
-        const waitsLong = (): void =>
-          node.observer.event('partiesMissing', { name, key, parties, arrived })
-        const options = { pollMs, outage: pollOutage, signal: anySignal(signals), waitsLong }
-        const limit = {
-          subject: `wait() of ${subject}`,
-          signal: waitOptions?.signal,
-          outcome: 'not-applied',
-        } as const
-        await limitCall(node.runtime, limit, async () =>
-          awaitRecord(
-            node.runtime,
-            await node.port('records'),
-            { space, key: path },
-            isOpen,
-            options,
-          ),
-        )
-      },
-      ...part,
-    }
+  const calls = trackCalls(node, subject)
+  const part = createLifecycle(subject, { drain: calls.drain }).running
+  const pollOutage = trackOutage(node, {
+    task: `the wait for ${subject}`,
+    responseTimeoutMs: 3_000,
+    signal: part.signal,
   })
+
+  function addressOf(key: string): RecordAddress {
+    requireText(`key of ${subject}`, key, 200)
+    return { space, key: scopedKey(name, key) }
+  }
+
+  function addParty(before: LatchRecord | undefined, id: string): Change<LatchRecord> | undefined {
+    const { ids = [], isOpen = false } = before ?? {}
+    const isNew = !ids.includes(id)
+    const count = ids.length + Number(isNew)
+    const isLast = count >= parties
+    if (isOpen || (!isNew && !isLast)) return undefined
+    // Each attempt parses the record anew, and a copy for each of its callers would cost their square.
+    if (isNew) ids.push(id)
+    const value = isLast ? { ids: [], isOpen: true, count } : { ids, isOpen }
+    return { value, expiresInMs: retainMs, wakes: isLast, isAwaited: true }
+  }
+
+  return {
+    async countDown(key, countOptions) {
+      const address = addressOf(key)
+      requireObject('options of countDown', countOptions, ['id'])
+      checkCallOptions(node, `countDown() of ${subject}`, countOptions, countNames)
+      const { id } = countOptions
+      requireText('id', id, 100)
+      part.signal.throwIfAborted()
+      const change = (before: LatchRecord | undefined) => addParty(before, id)
+      await calls.run(async () =>
+        changeRecord(runtime, await node.port('records'), address, change, part.signal),
+      )
+    },
+    async wait(key, waitOptions) {
+      const address = addressOf(key)
+      const call = `wait() of ${subject}`
+      requireOptions('options', waitOptions)
+      checkSignalOption(node, call, waitOptions)
+      const signal = waitOptions?.signal
+      let arrived = 0
+      function isOpen(record: LatchRecord | undefined): boolean {
+        const other = record?.count ?? parties
+        if (other < parties) observer.event('partiesDiffer', { name, key, parties, other })
+        arrived = record?.ids.length ?? 0
+        // Others may have counted towards a higher number.
+        return record?.isOpen === true || arrived >= parties
+      }
+      const options = {
+        pollMs,
+        outage: pollOutage,
+        signal: anySignal(signal ? [part.signal, signal] : [part.signal]),
+        waitsLong: () => observer.event('partiesMissing', { name, key, parties, arrived }),
+      }
+      await limitCall(runtime, { subject: call, signal, outcome: 'not-applied' }, async () =>
+        awaitRecord(runtime, await node.port('records'), address, isOpen, options),
+      )
+    },
+    ...part,
+  }
 }

@@ -1,6 +1,7 @@
 /**
  * A record that several processes update and wait on. Updates use compare-and-set, and resolve an unknown outcome by reading
- * again. A process writes its concurrent updates of a record together, so that they do not conflict with each other. Waiters read after each notification, and also poll in case one is lost.
+ * again. A process writes its concurrent updates of a record together, so that they do not conflict with each other. Waiters
+ * read after each notification, and also poll in case one is lost.
  */
 
 import {
@@ -76,19 +77,23 @@ export function changeRecord<Value extends object>(
   const path = pathOf(address)
   async function applyAll(pending: Set<PendingChange>): Promise<void> {
     changes.set(path, pending)
-    for (let tries = 1; pending.size > 0; tries += 1) {
-      if (await tryChanges(runtime, records, address, pending)) tries = 0
+    let failedTries = 0
+    while (pending.size > 0) {
+      const isWritten = await tryChanges(runtime, records, address, pending)
+      failedTries = isWritten ? 0 : failedTries + 1
       const [next] = pending
-      if (tries === 0 || next === undefined) continue
+      if (isWritten || next === undefined) continue
       // Back off after a conflict or a store failure.
-      const pauseMs = backoffMs(backoff, runtime.random, 'meeting-retry', tries)
+      const pauseMs = backoffMs(backoff, runtime.random, 'meeting-retry', failedTries)
       await sleep(runtime.timers, pauseMs, { signal: next.stopped }).catch(() => {})
     }
     changes.delete(path)
   }
   return new Promise((resolve, reject) => {
     const call = { change, stopped, resolve, reject, failures: 0 } as PendingChange
-    if (!changes.get(path)?.add(call)) void applyAll(new Set([call]))
+    const pending = changes.get(path)
+    if (pending === undefined) void applyAll(new Set([call]))
+    else pending.add(call)
   })
 }
 

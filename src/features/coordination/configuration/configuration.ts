@@ -220,7 +220,8 @@ export function createConfiguration<Value>(
   async function poll(records: RecordStore): Promise<void> {
     const versionBefore = seenVersion
     const record = await readConfiguration(records, name)
-    if (onWritesLost === undefined || (record?.version ?? 0n) >= versionBefore) return adopt(record)
+    const hasLostWrites = (record?.version ?? 0n) < versionBefore
+    if (!hasLostWrites || onWritesLost === undefined) return adopt(record)
     const value = record === undefined ? initial : await values.read(record.stored)
     if (seenVersion !== versionBefore) return // an update of this process is newer than the read
     seenVersion = record?.version ?? 0n
@@ -240,18 +241,19 @@ export function createConfiguration<Value>(
       responseTimeoutMs: 4_000,
       signal,
     })
-    const stream = 'configuration-poll'
     // Not the loop's own pause after a failure: a corrected value must be read as soon as it is announced.
     for (let failures = 0; !signal.aborted; ) {
       changes.clear()
-      failures = await reads.track(poll(records)).then(
-        () => 0,
-        () => failures + 1,
-      )
+      try {
+        await reads.track(poll(records))
+        failures = 0
+      } catch {
+        failures += 1 // `reads` has reported it
+      }
       const pauseMs =
         failures === 0
           ? Math.ceil(untilNextPollMs(runtime.clock.monotonicMs(), pollMs ?? defaultPollMs))
-          : backoffMs(backoff, runtime.random, stream, failures)
+          : backoffMs(backoff, runtime.random, 'configuration-poll', failures)
       await changes.wait({ timeoutMs: pauseMs, signal, background: true })
     }
     unwatch()

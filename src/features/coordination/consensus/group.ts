@@ -92,12 +92,8 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
       const json = exactJson(`a command of ${subject}`, command)
       const item = id === undefined ? `[${json}]` : `[${json},${JSON.stringify(id)}]`
       const sizeBytes = encoder.encode(item).length + 1
-      requireInteger(
-        `the size in bytes of a command of ${subject}`,
-        sizeBytes,
-        1,
-        entryBytesMax[protocol.protocol],
-      )
+      const bytesMax = entryBytesMax[protocol.protocol]
+      requireInteger(`the size in bytes of a command of ${subject}`, sizeBytes, 1, bytesMax)
       const effect = isRepeatable ? 'repeatable' : 'once'
       return unwrapResult(subject, JSON.parse(await commands({ item, sizeBytes, effect, signal })))
     },
@@ -108,10 +104,10 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
       signal: AbortSignal | undefined,
       select: (replica: Replica) => Seen,
     ) {
-      const member =
-        consistency === 'eventual' && !signal?.aborted ? lifecycle.running() : undefined
-      const local = member?.whyNoReplica() === undefined ? member?.replica : undefined
-      if (local !== undefined) return select(local)
+      const member = lifecycle.running()
+      const mayReadLocally = consistency === 'eventual' && !signal?.aborted
+      if (mayReadLocally && member !== undefined && member.whyNoReplica() === undefined)
+        return select(member.replica)
       const result = await readers[consistency]({
         item: select,
         sizeBytes: 0,

@@ -42,6 +42,7 @@ export async function hostDetector(
   const markReady = (): void => firstList.markApplied(firstList.version())
   let announced: string | null = null
   let renaming: Promise<void> | undefined
+  let pruning: Timer | undefined
   let isClosed = false
 
   /** Starts again as another member. It sends no leave message, because the name is now the other's. */
@@ -78,7 +79,8 @@ export async function hostDetector(
         const incarnation = Math.max(0, Math.floor(runtime.clock.wallMs()))
         const random = () => runtime.random.fraction('swim')
         const settings = { ...detector, process, address, incarnation, random }
-        return new (detector.detector === 'swim' ? Swim : PhiAccrual)(nowMs, settings)
+        const Machine = detector.detector === 'swim' ? Swim : PhiAccrual
+        return new Machine(nowMs, settings)
       },
       changed(machine, peers, nowMs) {
         const seeds = peers.filter((peer) => peer.process !== process).map(({ address }) => address)
@@ -93,7 +95,6 @@ export async function hostDetector(
         else observer.event('memberNameTaken', { name, address: event.address })
       },
     })
-  let pruning: Timer | undefined
   let host = await open(node)
   const timer = runtime.timers.schedule(firstListMs, markReady)
   const removeSnapshot = observer.snapshot(`membership/${name}`, () => {

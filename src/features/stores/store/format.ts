@@ -117,7 +117,7 @@ export function createEntryFormat<Value>(
     storedKey: string,
     old: string | undefined,
   ): Promise<EntryUpdate<Value>> {
-    // Without a schema nothing is converted, and this way saves three copies of the value.
+    // Without a schema nothing is converted, and this saves three copies of the value.
     if (schema === undefined) {
       return {
         value: old === undefined ? undefined : await decode(old),

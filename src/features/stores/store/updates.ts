@@ -55,13 +55,14 @@ export class Updates {
   async run(key: string, update: Update): Promise<unknown> {
     let group = [update]
     const turn = this.#context.queues.run(key, 'update', () => this.#applyAll(key, group))
+    // Updates that share a turn get the same promise.
     const earlier = this.#groups.get(turn)
-    if (earlier !== undefined) {
-      earlier.push(update)
+    if (earlier === undefined) this.#groups.set(turn, group)
+    else {
+      group = earlier
+      group.push(update)
       this.#continuations.set(update, captureContinuation())
     }
-    group = earlier ?? group
-    this.#groups.set(turn, group)
     const position = group.length - 1
     const result = (await turn)[position] as Result
     if ('error' in result) throw result.error

@@ -19,6 +19,7 @@ import { toWireValue } from '../remote/wire.ts'
 import { fromSuffix } from './accepted-input.ts'
 import { createJoins, type Joins } from './joins.ts'
 import { isSynchronous, markerDatabases } from './marker-databases.ts'
+import { isFirstPhase } from './requests.ts'
 import { refusedResponse, requireMarker, stateResponse } from './responses.ts'
 import type { AnyOptions, BranchExecutor, ReceivedCall } from './types.ts'
 
@@ -71,7 +72,8 @@ export function barrierExecutor(
   const run = isSync ? runSync : runAsync
   const databases = markerDatabases(node, name, options, retainMs)
 
-  function* firstPhase(
+  /** Runs the handler of `try` or `action`. */
+  function* runFirstHandler(
     { call, context, input }: ReceivedCall,
     tx: unknown,
     progress: Progress,
@@ -92,9 +94,8 @@ export function barrierExecutor(
         yield joins.done()
       }
       // Nothing reads the result of a message, so it need not be JSON.
-      return call.protocol === 'msg'
-        ? void checkResponse(result)
-        : toWireValue('the result of the branch', checkResponse(result))
+      const checked = checkResponse(result)
+      return call.protocol === 'msg' ? undefined : toWireValue('the result of the branch', checked)
     } catch (error) {
       // A returned refusal is remembered. That of a message is not, so that it can be redriven.
       if (!isRefusal(error) || call.protocol === 'msg') throw error
@@ -112,8 +113,8 @@ export function barrierExecutor(
   ): Steps {
     const { call, context, input } = received
     const { id } = context
-    if (call.operation === 'try' || call.operation === 'action') {
-      const result = yield once.apply(tx, id, () => run(firstPhase(received, tx, progress)), {
+    if (isFirstPhase(call)) {
+      const result = yield once.apply(tx, id, () => run(runFirstHandler(received, tx, progress)), {
         [markerHook]: { suffix: input.stored && toBlanks(input.stored) },
       })
       // Nothing undoes a message, so its marker may expire.
@@ -133,9 +134,9 @@ export function barrierExecutor(
       requireMarker(id, call.isApplied, state)
       if (state === 'applied') input.restore(fromSuffix(result))
     }
-    yield call.operation === 'confirm'
-      ? once.confirm(tx, id, work, { [markerHook]: { inspect } })
-      : once.undo(tx, id, work, { ifNotApplied: release, [markerHook]: { inspect } })
+    if (call.operation === 'confirm')
+      yield once.confirm(tx, id, work, { [markerHook]: { inspect } })
+    else yield once.undo(tx, id, work, { ifNotApplied: release, [markerHook]: { inspect } })
     return []
   }
 
@@ -148,7 +149,7 @@ export function barrierExecutor(
       const work = (tx: unknown, once: Participant) =>
         run(steps(received, tx as SyncTransaction, once as unknown as Hooked, progress))
       for (;;) {
-        const { refusal } = progress
+        const earlierRefusal = progress.refusal
         try {
           const [result] = (await retryConflicts(node, retry, () =>
             databases.transaction(received, work, { isolation, signal }),
@@ -157,9 +158,13 @@ export function barrierExecutor(
           return { status: 'done', result: result ?? undefined }
         } catch (error) {
           if (error instanceof StateRead) return stateResponse(error.state)
-          if (error instanceof JoinPending) await progress.joins.done()
-          // postgres.js commits nothing after a failed statement, even one that was caught. The refusal is then stored alone.
-          else if (isRefusal(error) || progress.refusal === refusal) throw error
+          if (error instanceof JoinPending) {
+            await progress.joins.done()
+            continue
+          }
+          // postgres.js commits nothing after a failed statement, even one that was caught. The next turn stores the refusal alone.
+          const hasUnstoredRefusal = !isRefusal(error) && progress.refusal !== earlierRefusal
+          if (!hasUnstoredRefusal) throw error
         }
       }
     },

@@ -11,12 +11,14 @@ import {
 import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { requireList } from '../../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { BranchResponse } from '../../../core/primitives/remote-branch/types.ts'
 import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import { effectMarker } from '../participant/batch-marker.ts'
 import { databaseParticipant, withTable } from '../participant/database-participant.ts'
 import type { Applied } from '../participant/participant.ts'
+import { isFirstPhase } from './requests.ts'
 import { refusedResponse, requireMarker, stateResponse } from './responses.ts'
-import type { BatchBranchOptions, BranchExecutor } from './types.ts'
+import type { BatchBranchOptions, BranchExecutor, ReceivedCall } from './types.ts'
 
 /** Stands for a handler that cannot run. It fails the request only if there is something to confirm or undo. */
 const unmet = [{ sql: 'SELECT 1', expect: 0 }]
@@ -69,42 +71,55 @@ export function batchExecutor(
     return refusal
   }
 
+  async function statementsOf({ call, context, input }: ReceivedCall) {
+    const { operation } = call
+    const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
+    const list = handler ? throwIfRefusal(await handler(input.read(), context)) : []
+    if (Array.isArray(list) && list.length === 0) return []
+    requireList(`result of ${operation} of branch "${name}"`, list, 10_000)
+    return list as readonly SqlStatement[]
+  }
+
+  const inputPurpose = (id: string) => ['branch-input', scope, id]
+
+  async function firstPhase(received: ReceivedCall): Promise<BranchResponse> {
+    const { call, context, input } = received
+    const { id } = context
+    const isMessage = call.protocol === 'msg'
+    // These handlers have no result, so the marker has room for the input.
+    const stored = input.stored && node.encryption.encrypt(input.stored, inputPurpose(id))
+    const refusal = await statementsOf(received).then(
+      async (list) => refusalOf(id, await once.applyBatch(database, id, list, stored)),
+      (error) => afterFailure(id, error, isMessage),
+    )
+    if (refusal !== undefined) return refusedResponse(refusal, true)
+    // Nothing undoes a message, so its marker may expire.
+    if (isMessage) await once.confirm(database, id, [])
+    return { status: 'done', result: undefined }
+  }
+
+  async function secondPhase(received: ReceivedCall): Promise<BranchResponse> {
+    const { call, context, input } = received
+    const { id } = context
+    const needsMarker = call.asksState || call.isApplied || options.input !== undefined
+    if (needsMarker) {
+      const { state = 'new', result } = (await readMarker(id)) ?? {}
+      if (call.asksState) return stateResponse(state)
+      requireMarker(id, call.isApplied, state)
+      if (typeof result === 'string')
+        input.restore(node.encryption.decrypt(result, inputPurpose(id)))
+    }
+    const finish = call.operation === 'confirm' ? once.confirm : once.undo
+    await statementsOf(received).then(
+      (list) => finish(database, id, list),
+      (error) => finish(database, id, unmet).catch(() => Promise.reject(error)),
+    )
+    return { status: 'done', result: undefined }
+  }
+
   return {
     start: async () => void (await node.nameClaims?.claim('participant', name)),
-    async execute({ call, context, input }) {
-      const { protocol, operation } = call
-      const { id } = context
-      const purpose = ['branch-input', scope, id]
-      const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
-      async function statements(): Promise<readonly SqlStatement[]> {
-        const list = handler ? throwIfRefusal(await handler(input.read(), context)) : []
-        if (Array.isArray(list) && list.length === 0) return []
-        requireList(`result of ${operation} of branch "${name}"`, list, 10_000)
-        return list as readonly SqlStatement[]
-      }
-      if (operation === 'try' || operation === 'action') {
-        // These handlers have no result, so the marker has room for the input.
-        const stored = input.stored && node.encryption.encrypt(input.stored, purpose)
-        const refusal = await statements().then(
-          async (list) => refusalOf(id, await once.applyBatch(database, id, list, stored)),
-          (error) => afterFailure(id, error, protocol === 'msg'),
-        )
-        if (refusal !== undefined) return refusedResponse(refusal, true)
-        if (protocol === 'msg') await once.confirm(database, id, [])
-      } else {
-        if (call.asksState || call.isApplied || options.input !== undefined) {
-          const { state = 'new', result } = (await readMarker(id)) ?? {}
-          if (call.asksState) return stateResponse(state)
-          requireMarker(id, call.isApplied, state)
-          if (typeof result === 'string') input.restore(node.encryption.decrypt(result, purpose))
-        }
-        const finish = operation === 'confirm' ? once.confirm : once.undo
-        await statements().then(
-          (list) => finish(database, id, list),
-          (error) => finish(database, id, unmet).catch(() => Promise.reject(error)),
-        )
-      }
-      return { status: 'done', result: undefined }
-    },
+    execute: (received) =>
+      isFirstPhase(received.call) ? firstPhase(received) : secondPhase(received),
   }
 }

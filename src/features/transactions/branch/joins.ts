@@ -66,14 +66,13 @@ export async function registerBranch(
 }
 
 export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
-  const {
-    call,
-    context: { signal },
-  } = received
+  const { call } = received
+  const { signal } = received.context
   const { clock, timers } = node.runtime
   const endMs = clock.monotonicMs() + call.timeoutMs
   const joins: { readonly request: string; readonly result: Promise<unknown> }[] = []
   let succeeded = 0
+  /** The joins of the handler's current run. */
   let count = 0
   let isOpen = false
 
@@ -81,8 +80,8 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
     remote: RemoteBranch,
     input: unknown,
     fields: Record<string, string>,
+    branchId: string,
   ): Promise<unknown> {
-    const branchId = call.branchId + String(count).padStart(2, '0')
     const register = (more?: Record<string, string>) =>
       registerBranch(node, received, { ...fields, branch_id: branchId, ...more })
     await register()
@@ -115,24 +114,14 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
     if (!isOpen || (protocol !== 'tcc' && protocol !== 'xa'))
       throw invalidJoin('outside try and prepare')
     requireRemote('remote of join()', remote, protocol)
-    if (remote.urlOf === undefined)
-      throw invalidJoin('with a branch that has no URL for the coordinator to call')
     if (count === joinsMax) throw invalidJoin(`more than ${joinsMax} times`)
     const data = toBody(input)
-    const fields =
-      protocol === 'xa'
-        ? { url: remote.urlOf(protocol, 'commit') }
-        : {
-            data,
-            confirm: remote.urlOf(protocol, 'confirm'),
-            cancel: remote.urlOf(protocol, 'cancel'),
-          }
-    if (protocol === 'xa' && fields.url !== remote.urlOf(protocol, 'rollback')) {
-      throw invalidJoin('with different URLs for commit and rollback')
-    }
+    const fields = registrationFields(remote, protocol, data)
     const request = JSON.stringify({ ...fields, data })
-    const index = count++
-    joins[index] ??= { request, result: add(remote, JSON.parse(data), fields) }
+    const index = count
+    count += 1
+    const branchId = call.branchId + String(count).padStart(2, '0')
+    joins[index] ??= { request, result: add(remote, JSON.parse(data), fields, branchId) }
     const { result, request: first } = joins[index]
     result.catch(() => {}) // `done` rejects, too
     if (first !== request) throw invalidJoin('with other arguments when the handler ran again')
@@ -152,6 +141,21 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
       if (count < joins.length) throw invalidJoin('fewer times when the handler ran again')
     },
   }
+}
+
+/** What DTM's `registerBranch` needs to call the second phase. */
+function registrationFields(
+  remote: RemoteBranch,
+  protocol: 'tcc' | 'xa',
+  data: string,
+): Record<string, string> {
+  if (remote.urlOf === undefined)
+    throw invalidJoin('with a branch that has no URL for the coordinator to call')
+  if (protocol === 'tcc')
+    return { data, confirm: remote.urlOf('tcc', 'confirm'), cancel: remote.urlOf('tcc', 'cancel') }
+  const url = remote.urlOf('xa', 'commit')
+  if (url === remote.urlOf('xa', 'rollback')) return { url }
+  throw invalidJoin('with different URLs for commit and rollback')
 }
 
 const invalidJoin = (how: string) => new InvalidArgumentError(`join() was called ${how}`)

@@ -104,9 +104,8 @@ function shardedMarkers(
     const markers = (await Promise.all(reads))
       .flat()
       .map(({ state, result }) => ({ state: textOf(state), result: textOf(result) }))
-    return ['undone', 'confirmed', 'applied'].flatMap((latest) =>
-      markers.filter(({ state }) => state === latest),
-    )[0]
+    const inState = (wanted: string) => markers.find(({ state }) => state === wanted)
+    return inState('undone') ?? inState('confirmed') ?? inState('applied')
   }
 
   /** The key of a second phase is that of the accepted input, which the schema may now reject. */
@@ -170,8 +169,9 @@ function shardedMarkers(
       const result = await shards.transaction(key, begin, settings)
       if (hasRun) return result
     } catch (error) {
-      const isInvalid = !open && isHoldfastError(error) && error.code === 'invalid-argument'
-      if (isInvalid && !('shard' in error.details)) return withoutShard(received, error)
+      const isInvalid = isHoldfastError(error) && error.code === 'invalid-argument'
+      const isKeyRejected = isInvalid && open === undefined && !('shard' in error.details)
+      if (isKeyRejected) return withoutShard(received, error)
       throw error
     }
     // The shard was down at the start, and its table cannot be created inside a transaction.

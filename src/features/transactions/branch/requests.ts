@@ -55,23 +55,23 @@ export function requireCall(call: BranchCall, protocols: readonly BranchProtocol
   }
 }
 
-/** DTM's ids are not hex, and have up to 128 characters. */
 function checkCall(call: BranchCall, protocols: readonly BranchProtocol[]): void {
   requireObject('the request', call)
   requireOneOf('trans_type', call.protocol, protocols)
   requireOneOf('op', call.operation, branchOperations[call.protocol])
-  for (const [name, id] of [
-    ['gid', call.gid],
-    ['branch_id', call.branchId],
-  ]) {
-    if (typeof id === 'string' && /^[\w.:-]{1,128}$/.test(id)) continue
-    throw new InvalidArgumentError(
-      `${name} is ${shownValue(id)}; expected 1 to 128 letters, digits, "_", ".", ":" or "-"`,
-    )
-  }
+  requireId('gid', call.gid)
+  requireId('branch_id', call.branchId)
   if (!(call.timeoutMs > 0))
     throw new InvalidArgumentError(`${timeoutHeader} is not a positive number`)
   if (call.coordinatorUrl !== undefined) parseHttpUrl('dtm', call.coordinatorUrl)
+}
+
+/** DTM's ids are not hex, and have up to 128 characters. */
+function requireId(name: string, id: unknown): void {
+  if (typeof id === 'string' && /^[\w.:-]{1,128}$/.test(id)) return
+  throw new InvalidArgumentError(
+    `${name} is ${shownValue(id)}; expected 1 to 128 letters, digits, "_", ".", ":" or "-"`,
+  )
 }
 
 /** @throws {InvalidArgumentError} digits are gone, so the handler might act on another id. */

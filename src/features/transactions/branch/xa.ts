@@ -93,10 +93,11 @@ export function xaExecutor(
     const state = await store.read?.(id.key)
     if (state === 'committed') return done
     if (state !== undefined) throw refuse(`"${received.context.id}" is ${state}`)
-    received.input.read()
+    received.input.read() // throws if the schema has rejected it
     const branch = await store
       .begin(id, mayBlockOthers(received, prepared), received.call.timeoutMs)
       .catch((error: unknown) => {
+        // MySQL's XAER_DUPID: a duplicate of this request is running.
         if (!hasErrorCode(error, /^1440$/)) throw error
       })
     if (branch === undefined) return { status: 'ongoing' }

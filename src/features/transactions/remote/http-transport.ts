@@ -105,13 +105,7 @@ export function httpTransport(
           url,
           address: target.hostname,
           headers: {
-            'accept-encoding': 'identity',
-            [idHeader]: encode(request.id.slice(0, 400)),
-            [timeoutHeader]: String(Math.ceil(timeoutMs)),
-            ...(request.input instanceof JsonText && { [inputHeader]: 'foreign' }),
-            ...(request.isApplied && { [appliedHeader]: 'true' }),
-            ...(request.databaseId && { [databaseHeader]: request.databaseId }),
-            ...(request.asksState && { [askHeader]: 'state' }),
+            ...protocolHeaders(request),
             ...(body !== '' && { 'content-type': type }),
             ...given,
           },
@@ -122,15 +116,7 @@ export function httpTransport(
           ...(signal && { signal }),
         })
       const isScalar = /^[^[{]/.test(body)
-      const isRetyped = isScalar && target.rejectsScalars
-      let response = await post(isRetyped ? scalarType : 'application/json')
-      if (isRetyped) target.rejectsScalars = isUnderstood(response)
-      else if (isScalar && response.status === 400 && !isUnderstood(response)) {
-        // If this fails too, the first response is reported.
-        const second = await post(scalarType).catch(() => response)
-        target.rejectsScalars = isUnderstood(second)
-        if (target.rejectsScalars) response = second
-      }
+      const response = await (isScalar ? postScalar(target, post) : post('application/json'))
       const reply = readReply(response, {
         address: target.address,
         isMessage: protocol === 'msg',
@@ -148,6 +134,34 @@ export function httpTransport(
       return reply
     },
   }
+}
+
+const protocolHeaders = (request: BranchRequest): HeaderValues => ({
+  'accept-encoding': 'identity',
+  [idHeader]: encode(request.id.slice(0, 400)),
+  [timeoutHeader]: String(Math.ceil(request.timeoutMs)),
+  ...(request.input instanceof JsonText && { [inputHeader]: 'foreign' }),
+  ...(request.isApplied && { [appliedHeader]: 'true' }),
+  ...(request.databaseId && { [databaseHeader]: request.databaseId }),
+  ...(request.asksState && { [askHeader]: 'state' }),
+})
+
+/** Falls back to `scalarType` if the callee's parser rejects the body, and remembers that for as long as it works. */
+async function postScalar(
+  target: { rejectsScalars: boolean },
+  post: (type: string) => Promise<HttpClientResponse>,
+): Promise<HttpClientResponse> {
+  if (target.rejectsScalars) {
+    const response = await post(scalarType)
+    target.rejectsScalars = isUnderstood(response)
+    return response
+  }
+  const first = await post('application/json')
+  if (first.status !== 400 || isUnderstood(first)) return first
+  // If this fails too, the first response is reported.
+  const second = await post(scalarType).catch(() => first)
+  target.rejectsScalars = isUnderstood(second)
+  return target.rejectsScalars ? second : first
 }
 
 const isUnderstood = ({ status, headers }: HttpClientResponse): boolean =>

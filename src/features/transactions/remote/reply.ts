@@ -144,13 +144,10 @@ function toFailure(
 function messageOf(json: unknown, plainText: string | undefined, context: ReplyContext): string {
   const { detail, reason, message, error } = Object(json)
   const candidates: unknown[] = [detail, reason, message, error, json, plainText]
-  return context
-    .secrets()
-    .filter((secret) => secret.length >= 4)
-    .reduce(
-      (rest, secret) => rest.replaceAll(secret, '***').replaceAll(encodeParameter(secret), '***'),
-      candidates.find((one) => typeof one === 'string') ?? '',
-    )
-    .slice(0, 300)
-    .replace(/[\p{Cc}\p{Cs}]/gu, ' ')
+  let text = candidates.find((one) => typeof one === 'string') ?? ''
+  for (const secret of context.secrets()) {
+    if (secret.length < 4) continue
+    text = text.replaceAll(secret, '***').replaceAll(encodeParameter(secret), '***')
+  }
+  return text.slice(0, 300).replace(/[\p{Cc}\p{Cs}]/gu, ' ')
 }
