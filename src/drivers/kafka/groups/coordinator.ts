@@ -91,7 +91,7 @@ export function groupCoordinator(
       return response
     },
     async members() {
-      const all = await call((subscribed) => subscribed.members())
+      const all = await call((target) => target.members())
       const topics = all.map(({ memberMetadata }) => subscribedTopics(memberMetadata))
       return topics.filter(
         (subscribed) => subscribed.length === 0 || subscribed.includes(address.topic),

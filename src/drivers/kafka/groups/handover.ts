@@ -79,19 +79,20 @@ export function handover(
     return store && groupRecords(store, log, group)
   }
 
+  /** @returns `false` if a record-based member has the partition. */
   async function claimPartition(
     store: GroupRecords,
     state: GroupState,
     number: number,
-  ): Promise<number[]> {
+  ): Promise<boolean> {
     const stored = state.leases.get(number)
-    if (stored?.isCopied) return [number]
+    if (stored?.isCopied) return true
     const isOurs =
       stored === undefined
         ? await store.write(`lease/${number}`, undefined, lease)
         : stored.movedTo !== undefined
     if (isOurs) await fenceCheckpoint(store, number)
-    return isOurs ? [number] : []
+    return isOurs
   }
 
   return {
@@ -110,9 +111,8 @@ export function handover(
       // While the old members run they keep all partitions, so a deploy can be rolled back until the last one stops.
       const hasStarted = [...before.leases.values()].some(({ movedTo }) => movedTo !== undefined)
       const wanted = hasStarted || before.members.size === 0 ? partitions : []
-      const free = (
-        await Promise.all(wanted.map((number) => claimPartition(store, before, number)))
-      ).flat()
+      const claimed = await Promise.all(wanted.map((one) => claimPartition(store, before, one)))
+      const free = wanted.filter((_, index) => claimed[index])
       const state = free.every((number) => isCopied(before, number)) ? before : await store.state()
       async function markCopied(number: number): Promise<void> {
         const stored = state.leases.get(number)

@@ -2,6 +2,7 @@
  * One member of a Kafka consumer group. It keeps a library's consumer running, replaces one that fails or falls silent, and
  * lets none join or leave before the work on its partitions has returned.
  */
+
 import {
   ClosedError,
   LeaseLostError,
@@ -25,7 +26,7 @@ import {
   isRebalancing,
 } from './group-client.ts'
 import { type Ownership, ownership } from './ownership.ts'
-import { type MemberContext, startOffsets } from './start-offsets.ts'
+import { type MemberContext, type StartOffsets, startOffsets } from './start-offsets.ts'
 
 /** The default of the broker's `group.max.session.timeout.ms`. */
 const sessionMsMax = 1_800_000
@@ -39,19 +40,6 @@ const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 const quietAttempts = 4
 /** Ends a consumer that has not failed. */
 const rejoin = Symbol('rejoin')
-
-/** The state of a member, which survives when its consumer is replaced. */
-interface Member {
-  readonly plan: MemberContext
-  readonly sessionMs: number
-  owned(): Ownership | undefined
-  own(assignment: Assignment, sentMs: number, expired: () => void): void
-  /** The next join waits until the leader that made this assignment has gone. */
-  decline(assignment: Assignment): void
-  release(): Promise<void>
-  failed(error: unknown): void
-  recovered(): void
-}
 
 /** @param ending is aborted with an error or `rejoin` when the consumer must be replaced. */
 function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
@@ -83,7 +71,7 @@ function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
     if (isRebalancing(cause)) return
     if (isExpelled(cause)) {
       ending.abort(expelledError(cause))
-      member.owned()?.lose()
+      member.owned?.lose()
       return
     }
     const error = groupError(cause, plan.address)
@@ -115,15 +103,17 @@ function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
     },
     heartbeat(response) {
       const sentMs = clock.monotonicMs()
-      const owned = member.owned()
-      const isCurrent = () => !signal.aborted && owned !== undefined && owned === member.owned()
+      const { owned } = member
+      const isCurrent = () => !signal.aborted && owned !== undefined && owned === member.owned
       const onAccepted = (): void => {
         if (!isCurrent()) return
         expectHeartbeat()
         member.recovered()
         owned?.renew(sentMs)
       }
-      response.then(onAccepted, (cause: unknown) => isCurrent() && heartbeatFailed(cause))
+      response.then(onAccepted, (cause: unknown) => {
+        if (isCurrent()) heartbeatFailed(cause)
+      })
     },
     failed: (cause) => ending.abort(cause),
   }
@@ -137,7 +127,7 @@ async function waitForTopicChange(member: Member, signal: AbortSignal): Promise<
     try {
       const { id, partitions } = await untilAborted(broker.identity(log), signal)
       firstId ??= id
-      const assigned = member.owned()?.assignment.partitionCount ?? partitions
+      const assigned = member.owned?.assignment.partitionCount ?? partitions
       if (id !== firstId || partitions > assigned) return
     } catch {
       // The readers of the partitions report a topic that cannot be reached.
@@ -147,115 +137,141 @@ async function waitForTopicChange(member: Member, signal: AbortSignal): Promise<
   }
 }
 
-export function joinKafkaGroup(plan: MemberContext): ClosableMembership {
-  const { client, coordinator, address, join } = plan
-  const { timers, random } = plan.context.runtime
-  const sessionMs = Math.min(join.ttlMs, sessionMsMax)
-  const starts = startOffsets(plan)
-  const stopping = new AbortController()
-  /** Includes earlier generations whose handlers are still running. */
-  const unfinished = new Set<Ownership>()
-  let owned: Ownership | undefined
-  let declined: Assignment | undefined
-  let consumer: GroupConsumer | undefined
-  let closed: Promise<void> = Promise.resolve()
-  let failures = 0
-  let started = (): void => {}
-  const joined = new Promise<void>((resolve) => {
-    started = resolve
-  })
+export const joinKafkaGroup = (plan: MemberContext): ClosableMembership => new Member(plan).join()
 
-  const member: Member = {
-    plan,
-    sessionMs,
-    owned: () => owned,
-    own(assignment, sentMs, expired) {
-      if (owned !== undefined) return // the same generation, announced twice
-      const held = ownership({ plan, starts, sessionMs, started, expired }, assignment)
-      owned = held
-      unfinished.add(held)
-      void held.ended.then(() => unfinished.delete(held))
-      held.renew(sentMs)
-    },
-    decline(assignment) {
-      declined = assignment
-    },
-    async release() {
-      owned = undefined
-      const reason: Error = stopping.signal.reason ?? new ClosedError('the group is rebalancing')
-      await Promise.all([...unfinished].map((held) => held.release(reason)))
-    },
-    failed: (error) => join.outage?.failed(error),
-    recovered() {
-      failures = 0
-      join.outage?.recovered()
-    },
+/** The state of a member, which survives when its consumer is replaced. */
+class Member {
+  readonly plan: MemberContext
+  readonly sessionMs: number
+  /** The partitions of the current generation. */
+  owned: Ownership | undefined
+  readonly #starts: StartOffsets
+  readonly #stopping = new AbortController()
+  /** Includes earlier generations whose handlers are still running. */
+  readonly #unfinished = new Set<Ownership>()
+  #declined: Assignment | undefined
+  #consumer: GroupConsumer | undefined
+  #consumerClosed: Promise<void> = Promise.resolve()
+  #failures = 0
+  #onStarted = (): void => {}
+
+  constructor(plan: MemberContext) {
+    this.plan = plan
+    this.sessionMs = Math.min(plan.join.ttlMs, sessionMsMax)
+    this.#starts = startOffsets(plan)
   }
 
-  async function stayOut(assignment: Assignment): Promise<void> {
-    if (consumer !== undefined)
-      await untilAborted(coordinator.leave(assignment.memberId), stopping.signal)
-    consumer = undefined
-    await waitForLeaderToLeave(plan, assignment, stopping.signal)
-    declined = undefined
+  join(): ClosableMembership {
+    const joined = new Promise<void>((resolve) => {
+      this.#onStarted = resolve
+    })
+    const left = this.#run()
+    return {
+      joined,
+      leave: async () => {
+        this.#stopping.abort(new ClosedError('the member is leaving its group'))
+        await Promise.all([
+          this.release(),
+          left,
+          ...[...this.#unfinished].map(({ ended }) => ended),
+        ])
+      },
+      abandon: async () => {
+        this.#stopping.abort(new ClosedError('the logs were closed'))
+        for (const held of this.#unfinished) held.lose()
+        await left
+      },
+    }
+  }
+
+  own(assignment: Assignment, sentMs: number, expired: () => void): void {
+    if (this.owned !== undefined) return // the same generation, announced twice
+    const { plan, sessionMs } = this
+    const options = { plan, starts: this.#starts, sessionMs, started: this.#onStarted, expired }
+    const held = ownership(options, assignment)
+    this.owned = held
+    this.#unfinished.add(held)
+    void held.ended.then(() => this.#unfinished.delete(held))
+    held.renew(sentMs)
+  }
+
+  /** The next join waits until the leader that made this assignment has gone. */
+  decline(assignment: Assignment): void {
+    this.#declined = assignment
+  }
+
+  async release(): Promise<void> {
+    this.owned = undefined
+    const reason: Error =
+      this.#stopping.signal.reason ?? new ClosedError('the group is rebalancing')
+    await Promise.all([...this.#unfinished].map((held) => held.release(reason)))
+  }
+
+  failed(error: unknown): void {
+    this.plan.join.outage?.failed(error)
+  }
+
+  recovered(): void {
+    this.#failures = 0
+    this.plan.join.outage?.recovered()
+  }
+
+  async #run(): Promise<void> {
+    const { coordinator, address } = this.plan
+    const { timers, random } = this.plan.context.runtime
+    const { signal } = this.#stopping
+    while (!signal.aborted) {
+      const reason = await this.#consume().catch((error: unknown) => error)
+      // A coordinator that moves is no outage, unless that lasts.
+      const isRoutine =
+        reason === rejoin || (this.#failures < quietAttempts && hasCoordinatorMoved(reason))
+      if (!isRoutine && !signal.aborted) this.failed(groupError(reason, address))
+      this.#failures += 1
+      await this.release()
+      const pauseMs = backoffMs(backoff, random, 'kafka-member', this.#failures)
+      // It rejects only when the member leaves.
+      await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})
+    }
+    this.#onStarted()
+    await settledWithin(timers, leaveTimeoutMs, this.#consumerClosed)
+    const memberId = this.#consumer?.memberId()
+    if (memberId !== undefined)
+      await settledWithin(timers, leaveTimeoutMs, coordinator.leave(memberId))
+    coordinator.close()
   }
 
   /**
    * Runs one consumer.
    * @throws The reason why it ended.
    */
-  async function consume(): Promise<never> {
-    if (declined !== undefined) await stayOut(declined)
-    await untilAborted(starts.prepare(), stopping.signal)
-    stopping.signal.throwIfAborted()
+  async #consume(): Promise<never> {
+    const { client, address } = this.plan
+    const stopping = this.#stopping.signal
+    if (this.#declined !== undefined) await this.#stayOut(this.#declined)
+    await untilAborted(this.#starts.prepare(), stopping)
+    stopping.throwIfAborted()
     const ending = new AbortController()
     const end = () => ending.abort(rejoin)
-    stopping.signal.addEventListener('abort', end)
+    stopping.addEventListener('abort', end)
     try {
-      const settings = { sessionMs, heartbeatMs, memberId: consumer?.memberId() }
-      consumer = client.consumer(address, settings, consumerHooks(member, ending))
-      await waitForTopicChange(member, ending.signal)
+      const memberId = this.#consumer?.memberId()
+      const settings = { sessionMs: this.sessionMs, heartbeatMs, memberId }
+      this.#consumer = client.consumer(address, settings, consumerHooks(this, ending))
+      await waitForTopicChange(this, ending.signal)
     } finally {
       end()
-      stopping.signal.removeEventListener('abort', end)
-      closed = consumer?.close() ?? closed
+      stopping.removeEventListener('abort', end)
+      if (this.#consumer !== undefined) this.#consumerClosed = this.#consumer.close()
     }
     throw ending.signal.reason
   }
 
-  async function run(): Promise<void> {
-    const { signal } = stopping
-    while (!signal.aborted) {
-      const reason = await consume().catch((error: unknown) => error)
-      // A coordinator that moves is no outage, unless that lasts.
-      const isRoutine =
-        reason === rejoin || (failures < quietAttempts && hasCoordinatorMoved(reason))
-      if (!isRoutine && !signal.aborted) member.failed(groupError(reason, address))
-      failures += 1
-      await member.release()
-      const pauseMs = backoffMs(backoff, random, 'kafka-member', failures)
-      // It rejects only when the member leaves.
-      await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})
-    }
-    started()
-    await settledWithin(timers, leaveTimeoutMs, closed)
-    const memberId = consumer?.memberId()
-    if (memberId !== undefined)
-      await settledWithin(timers, leaveTimeoutMs, coordinator.leave(memberId))
-    coordinator.close()
-  }
-  const left = run()
-
-  return {
-    joined,
-    async leave() {
-      stopping.abort(new ClosedError('the member is leaving its group'))
-      await Promise.all([member.release(), left, ...[...unfinished].map(({ ended }) => ended)])
-    },
-    async abandon() {
-      stopping.abort(new ClosedError('the logs were closed'))
-      for (const held of unfinished) held.lose()
-      await left
-    },
+  async #stayOut(assignment: Assignment): Promise<void> {
+    const { signal } = this.#stopping
+    if (this.#consumer !== undefined)
+      await untilAborted(this.plan.coordinator.leave(assignment.memberId), signal)
+    this.#consumer = undefined
+    await waitForLeaderToLeave(this.plan, assignment, signal)
+    this.#declined = undefined
   }
 }

@@ -77,11 +77,9 @@ export function startOffsets(plan: MemberContext): StartOffsets {
     async find(partitions, commit) {
       const identity = await broker.identity(log)
       const claim = await handover.claim(partitions, identity)
-      const committed = await coordinator.committed(
-        mayBeNew
-          ? [...new Set([...partitionNumbers(identity.partitions), ...partitions])]
-          : partitions,
-      )
+      // The group is new only if no partition at all has an offset.
+      const all = [...new Set([...partitionNumbers(identity.partitions), ...partitions])]
+      const committed = await coordinator.committed(mayBeNew ? all : partitions)
       const isNew = mayBeNew && committed.size === 0 && !claim.hasBegun
       const fresh = new Map(isNew ? ends : [])
       // Where both have an offset, the earlier one skips nothing.
@@ -93,7 +91,8 @@ export function startOffsets(plan: MemberContext): StartOffsets {
       )
       for (const [number, offset] of await initialOffsets(unknown)) fresh.set(number, offset)
       if (fresh.size > 0) await commit(fresh)
-      if (isNew && fresh.size > 0 && claim.offsets.size === 0 && plan.expectsOffsets) {
+      const beginsAnew = isNew && fresh.size > 0 && claim.offsets.size === 0
+      if (beginsAnew && plan.expectsOffsets) {
         const start = begin instanceof Date ? begin.toISOString() : `the ${begin} message`
         const fields = { group: `${log}.${group}`, ...address, start }
         plan.context.observer.event('groupHasNoOffsets', fields)

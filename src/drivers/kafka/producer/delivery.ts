@@ -187,7 +187,8 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
         errors: new Map(),
       }
       const beganMs = clock.monotonicMs()
-      const endMs = beganMs - abandonedAtMs < queuedWithinMs ? beganMs : beganMs + retryForMs
+      const wasQueued = beganMs - abandonedAtMs < queuedWithinMs
+      const endMs = wasQueued ? beganMs : beganMs + retryForMs
       for (let attempts = 0; delivery.pending.size > 0; attempts++) {
         await attempt(delivery, attempts > 0)
         const isLastAttempt = closed.signal.aborted || clock.monotonicMs() >= endMs

@@ -52,9 +52,10 @@ export function topicWriter(delivery: Delivery): TopicWriter {
     const lists = new Map<number, PendingRecord[]>()
     for (const item of items) {
       const blocking = failed.get(item.partition)
+      const list = lists.get(item.partition)
       if (blocking !== undefined) item.result = blocking
-      else if (lists.get(item.partition)?.push(item) === undefined)
-        lists.set(item.partition, [item])
+      else if (list !== undefined) list.push(item)
+      else lists.set(item.partition, [item])
     }
     if (lists.size === 0) return
     const results = await delivery.deliver(

@@ -189,7 +189,9 @@ function createAuditLog(
       // After a failure the caller rolls back, so queued appends must not run outside the transaction.
       const written: unknown = appending.get(tx)?.then(run) ?? run()
       if (written instanceof Promise) {
-        const forget = () => appending.get(tx) === written && appending.delete(tx)
+        const forget = (): void => {
+          if (appending.get(tx) === written) appending.delete(tx)
+        }
         appending.set(tx, written)
         written.then(forget, forget)
       }

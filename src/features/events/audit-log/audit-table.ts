@@ -86,13 +86,11 @@ export async function ensureIdentity(database: DatabaseStore, newId: string): Pr
     database.dialect === 'mysql'
       ? 'ON DUPLICATE KEY UPDATE number = number'
       : 'ON CONFLICT DO NOTHING'
-  const read = async () =>
-    (
-      await database.run({
-        text: 'SELECT link FROM holdfast_audit_head WHERE name = ?',
-        values: [identityName],
-      })
-    ).rows[0]?.link
+  const select = {
+    text: 'SELECT link FROM holdfast_audit_head WHERE name = ?',
+    values: [identityName],
+  }
+  const read = async () => (await database.run(select)).rows[0]?.link
   const existing = await read()
   if (existing !== undefined) return String(existing)
   const text = `INSERT INTO holdfast_audit_head (name, number, link) VALUES (?, 0, ?) ${conflict}`

@@ -67,7 +67,9 @@ export function mysqlCopies(
   const ddl = (text: string): Promise<void> => runDdl(into, text).catch(throwTranslated)
   const readRows = () => query(selectCheckpoints, model.path)
   async function ddlOnce(text: string): Promise<void> {
-    await runDdl(into, text).catch((error: unknown) => isDuplicate(error) || throwTranslated(error))
+    await runDdl(into, text).catch((error: unknown) => {
+      if (!isDuplicate(error)) throwTranslated(error)
+    })
   }
 
   /** Several processes may do this at once. Rows are inserted by the one that ends the phase. */
@@ -162,16 +164,19 @@ export function mysqlCopies(
       const isSwapped = await settle(token).catch((cause: unknown) => {
         throw new OutcomeUnknownError('the tables may have been swapped', { cause })
       })
-      // The next start or rebuild repeats this.
-      if (isSwapped) await dropGarbage().catch(() => {})
-      if (isSwapped) return { dropped, retired }
+      if (isSwapped) {
+        await dropGarbage().catch(() => {}) // the next start or rebuild repeats this
+        return { dropped, retired }
+      }
       // Without its token, another process has cancelled the swap.
       if (failure === undefined || messagesOf(failure).includes(token)) return undefined
       throw failure
     },
     async recover() {
       const row = (await readRows()).find(({ role }) => role === 'swap')
-      if (row !== undefined && (await settle(textOf(row.id)))) await dropGarbage()
+      if (row === undefined) return
+      const isSwapped = await settle(textOf(row.id))
+      if (isSwapped) await dropGarbage()
     },
   }
 }
