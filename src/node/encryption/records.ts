@@ -47,6 +47,18 @@ export function encryptedRecords(
     return { ...record, value: encryption.decrypt(record.value, ['record', space, record.key]) }
   }
 
+  /** @returns `false` if it needs no rewrite, which another writer may have done meanwhile. */
+  async function reencrypt(space: string, listed: StoredRecord): Promise<boolean> {
+    let record: StoredRecord | undefined = listed
+    while (record && !isNumber(record.value) && !encryption.isCurrent(record.value)) {
+      const { key, value, version }: StoredRecord = decrypt(space, record)
+      const written = await store.put({ space, key, value, expected: version })
+      if (written !== undefined) return true
+      record = await inner.get(space, key)
+    }
+    return false
+  }
+
   const store: EncryptedRecords = {
     capabilities: { ...inner.capabilities, valueMaxBytes },
     ...(inner.entries && { entries: encryptedEntries(inner.entries, encryption, index) }),
@@ -93,14 +105,8 @@ export function encryptedRecords(
       let count = 0
       for await (const { key: space } of allRecords(inner, spaceIndex)) {
         for await (const listed of allRecords(inner, space)) {
-          let record: StoredRecord | undefined = listed
-          while (record && !isNumber(record.value) && !encryption.isCurrent(record.value)) {
-            const { key, value, version }: StoredRecord = decrypt(space, record)
-            const isWritten: boolean =
-              (await store.put({ space, key, value, expected: version })) !== undefined
-            if (isWritten) count += 1
-            record = isWritten ? undefined : await inner.get(space, key)
-          }
+          const isRewritten = await reencrypt(space, listed)
+          if (isRewritten) count += 1
         }
       }
       return count
@@ -145,13 +151,11 @@ export async function* recordValues(inner: RecordStore): AsyncIterable<StoredVal
       if (isNumber(stored)) continue
       async function replace(value: string): Promise<void> {
         // A heartbeat changes the version and leaves the value.
-        for (
-          let record: StoredRecord | undefined = listed;
-          record?.value === stored;
+        let record: StoredRecord | undefined = listed
+        while (record?.value === stored) {
+          const written = await inner.put({ space, key, value, expected: record.version })
+          if (written !== undefined) return
           record = await inner.get(space, key)
-        ) {
-          if ((await inner.put({ space, key, value, expected: record.version })) !== undefined)
-            return
         }
       }
       yield { place: ['record', space, key], stored, replace }

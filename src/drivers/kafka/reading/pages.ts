@@ -163,8 +163,9 @@ export async function readPages(
     try {
       await advance(cluster, ahead, topic, round)
     } catch (error) {
-      if (!isKafkaError(error, outOfRange) || !(await skipRemoved(cluster, topic, round)))
-        throw error
+      if (!isKafkaError(error, outOfRange)) throw error
+      const hasMoved = await skipRemoved(cluster, topic, round)
+      if (!hasMoved) throw error
     }
   }
   return reads.map(({ entries, offset, missed, isHeldBack }) => ({

@@ -86,58 +86,73 @@ export function consensus<Value>(
   requireVersioned(subject, options)
   const protocol = validateProtocol(subject, options.protocol)
   checkOptionNames(node, subject, options, names)
-  return node.part('consensus', name, options, (): Consensus<Value> & Part => {
-    const values = versionedValues(`a value of ${subject}`, { ...options, codec: undefined })
-    const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })
-    const { submit, read, heapBytes, part } = createGroup(node, {
-      kind: 'consensus',
-      name,
-      subject,
-      protocol,
-      version: 1,
-      idsMax: 1,
-      initial,
-      apply: decide,
-      isVerified: false,
-    })
-    return {
-      ...part,
-      async propose(key, value, waitOptions) {
-        requireText('key', key, 512)
-        requireOptions('options of propose', waitOptions)
-        checkSignalOption(node, `propose() of ${subject}`, waitOptions)
-        const signal = waitOptions?.signal
-        const proposal = [`:${key}`, JSON.stringify(await values.store(value))] as const
-        const find = (consistency: 'eventual' | 'linearizable') =>
-          read(consistency, signal, ({ state, snapshotBytes }) => ({
-            value: (state as Decisions).chosen[proposal[0]],
-            fits: fitsHeap(state as Decisions, proposal, heapBytes()),
-            // The rest is for the keys that are chosen until the next snapshot.
-            isFull: snapshotBytes > 0.75 * snapshotBytesMax[protocol.protocol],
-          }))
-        let local = await find('eventual')
-        if (local.value === undefined && (local.isFull || !local.fits))
-          local = await find('linearizable')
-        if (local.value === undefined && local.isFull) {
-          throw new LimitExceededError(
-            `${subject} has filled what a snapshot of Paxos can hold; use a group with another name`,
-          )
-        }
-        if (local.value === undefined && !local.fits) {
-          throw new LimitExceededError(
-            `${subject} has filled its tenth of this process's heap; raise --max-old-space-size on all members, or use a group with another name`,
-          )
-        }
-        const chosen = local.value ?? (await submit(proposal, { signal, isRepeatable: true }))
-        if (typeof chosen === 'string') {
-          return values.read(JSON.parse(chosen)).catch((error: unknown) => {
-            throw chosen === proposal[1] ? withUnknownOutcome(error) : error
-          })
-        }
+  return node.part('consensus', name, options, () => createConsensus(node, name, protocol, options))
+}
+
+function createConsensus<Value>(
+  node: HoldfastNode,
+  name: string,
+  protocol: Protocol,
+  options: ConsensusOptions<Value>,
+): Consensus<Value> & Part {
+  const subject = `the consensus "${name}"`
+  const values = versionedValues(`a value of ${subject}`, { ...options, codec: undefined })
+  const { submit, read, heapBytes, part } = createGroup(node, {
+    kind: 'consensus',
+    name,
+    subject,
+    protocol,
+    version: 1,
+    idsMax: 1,
+    initial: JSON.stringify({ count: 0, size: 0, chosen: {} }),
+    apply: decide,
+    isVerified: false,
+  })
+
+  /**
+   * @returns the value that is chosen already, or `undefined` if the proposal is to be made.
+   * @throws {LimitExceededError} none is chosen, and there is no room for it.
+   */
+  async function findChosen(proposal: readonly [string, string], signal: AbortSignal | undefined) {
+    const find = (consistency: 'eventual' | 'linearizable') =>
+      read(consistency, signal, ({ state, snapshotBytes }) => ({
+        value: (state as Decisions).chosen[proposal[0]],
+        fits: fitsHeap(state as Decisions, proposal, heapBytes()),
+        // The rest is for the keys that are chosen until the next snapshot.
+        isFull: snapshotBytes > 0.75 * snapshotBytesMax[protocol.protocol],
+      }))
+    const local = await find('eventual')
+    if (local.value !== undefined || (local.fits && !local.isFull)) return local.value
+    // A full group still answers for its keys, and the local replica may be stale.
+    const { value, fits, isFull } = await find('linearizable')
+    if (value !== undefined || (fits && !isFull)) return value
+    throw new LimitExceededError(
+      isFull
+        ? `${subject} has filled what a snapshot of Paxos can hold; use a group with another name`
+        : `${subject} has filled its tenth of this process's heap; raise --max-old-space-size on all members, or use a group with another name`,
+    )
+  }
+
+  return {
+    ...part,
+    async propose(key, value, waitOptions) {
+      requireText('key', key, 512)
+      requireOptions('options of propose', waitOptions)
+      checkSignalOption(node, `propose() of ${subject}`, waitOptions)
+      const signal = waitOptions?.signal
+      const own = JSON.stringify(await values.store(value))
+      const proposal = [`:${key}`, own] as const
+      const chosen =
+        (await findChosen(proposal, signal)) ??
+        (await submit(proposal, { signal, isRepeatable: true }))
+      if (typeof chosen !== 'string') {
         throw new LimitExceededError(
           `${subject} has ${keysMax} keys or ${sizeMax} characters, which is its limit; use a group with another name`,
         )
-      },
-    }
-  })
+      }
+      return values.read(JSON.parse(chosen)).catch((error: unknown) => {
+        throw chosen === own ? withUnknownOutcome(error) : error
+      })
+    },
+  }
 }

@@ -131,19 +131,7 @@ function createKeyRing(
   if (typeof secrets === 'string')
     throw new InvalidArgumentError('secrets is a string; expected a list')
   requireList('secrets', secrets, 10)
-  const keys = secrets.map(
-    (secret, index): { id: string; bytes: Bytes; key?: Promise<CryptoKey> } => {
-      if (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_024) {
-        const actual =
-          typeof secret === 'string' ? `${secret.length} characters long` : 'not a string'
-        throw new InvalidArgumentError(
-          `secrets[${index}] is ${actual}; expected 32 to 1024 characters`,
-        )
-      }
-      const bytes = Uint8Array.from(new TextEncoder().encode(secret))
-      return { id: toHex(deriveKey(bytes, 'key id', 6)), bytes }
-    },
-  )
+  const keys = secrets.map(toKey)
   return {
     newest: keys[0]?.id ?? '',
     async find({ kid }) {
@@ -153,6 +141,18 @@ function createKeyRing(
       return entry.key
     },
   }
+}
+
+function toKey(
+  secret: string,
+  index: number,
+): { id: string; bytes: Bytes; key?: Promise<CryptoKey> } {
+  if (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_024) {
+    const actual = typeof secret === 'string' ? `${secret.length} characters long` : 'not a string'
+    throw new InvalidArgumentError(`secrets[${index}] is ${actual}; expected 32 to 1024 characters`)
+  }
+  const bytes = Uint8Array.from(new TextEncoder().encode(secret))
+  return { id: toHex(deriveKey(bytes, 'key id', 6)), bytes }
 }
 
 function deriveKey(secret: Bytes, purpose: string, sizeBytes: number): Bytes {

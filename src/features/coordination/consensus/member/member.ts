@@ -186,7 +186,8 @@ function createMemberCalls(
         throw new UnavailableError(`no majority of the members runs version ${version} yet`)
     },
     async append(commands) {
-      const awaited: Replica['awaited'] = { tag: `${incarnation}.${++entries}` }
+      entries += 1
+      const awaited: Replica['awaited'] = { tag: `${incarnation}.${entries}` }
       replica.awaited = awaited
       await log.append(replica.encodeEntry(awaited.tag, commands))
       if (awaited.answers === undefined) {

@@ -22,13 +22,12 @@ export function createChangeRequester(
     const change = changes.get(members) ?? { before, members }
     changes.set(members, change)
     // A member that is being removed does not hear of the next leader, so it asks the others in turn.
-    const contactsLeader = leader !== undefined && (isFirst || members.includes(peers.self.process))
-    const targets = contactsLeader ? [leader] : [...new Set([leader ?? [], members].flat())]
-    await peers.change(
-      targets[attempts++ % targets.length] as string,
-      change,
-      Math.min(timeoutMs, 3_000),
-    )
+    const leaders = leader === undefined ? [] : [leader]
+    const knowsLeader = leader !== undefined && (isFirst || members.includes(peers.self.process))
+    const targets = knowsLeader ? leaders : [...new Set([...leaders, ...members])]
+    const target = targets[attempts % targets.length] as string
+    attempts += 1
+    await peers.change(target, change, Math.min(timeoutMs, 3_000))
   }
 }
 
@@ -58,9 +57,10 @@ export async function leadChange(
   if (!isNeeded()) return
   // A group that is handed to processes which do not run could never be changed again.
   const absent = await findAbsent(options, members)
-  if (2 * absent.length >= members.length || absent.some((member) => !before.includes(member))) {
-    throw notRunningError(absent)
-  }
+  const lacksMajority = 2 * absent.length >= members.length
+  const lacksNewMember = absent.some((member) => !before.includes(member))
+  if (lacksMajority || lacksNewMember) throw notRunningError(absent)
+  // Again, because the group may have changed during the wait.
   if (isNeeded()) await log.changeMembers(members)
 }
 

@@ -146,9 +146,8 @@ function poll(
       else differing.set(member, theirs)
       if (agreeing >= majority) return resolve({ kind: 'agreed' })
       if (!differing.has(member)) return
-      const by = [...differing].flatMap(([name, other]) =>
-        findDifference(theirs, other) ? [] : name,
-      )
+      const alike = [...differing].filter(([, other]) => !findDifference(theirs, other))
+      const by = alike.map(([name]) => name)
       if (by.length >= majority) resolve({ kind: 'outvoted', by, theirs })
     }
     if (agreeing >= majority) resolve({ kind: 'agreed' })

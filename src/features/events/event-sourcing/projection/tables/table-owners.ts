@@ -145,7 +145,8 @@ export function* requireOwnTables(model: ModelDefinition, live: Checkpoint): Tra
   }
   const owned = [...live.tables, ...(yield* readFormerTables(model))]
   // A projection that began without `tables` writes tables that the user created.
-  const added = Object.keys(model.tables).filter((name) => owned[0] && !owned.includes(name))
+  const added =
+    owned.length === 0 ? [] : Object.keys(model.tables).filter((name) => !owned.includes(name))
   for (const name of added) {
     if (!(yield* tableExists(dialect, name))) continue
     const quote = dialect === 'mysql' ? '`' : '"'

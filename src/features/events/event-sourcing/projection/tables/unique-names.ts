@@ -77,14 +77,13 @@ function findDeclared(text: string): readonly Declared[] {
 const qualified = ({ schema, name }: Declared): string => schema + quoteName(name)
 
 function* exists(object: Declared): TransactionPart<boolean> {
+  if (object.kind === 'STATISTICS') {
+    const text =
+      'SELECT 1 FROM pg_statistic_ext WHERE stxname = ? AND pg_statistics_obj_is_visible(oid)'
+    return (yield sql(text, object.name)).rows.length > 0
+  }
   const lookup = object.kind === 'TYPE' ? 'to_regtype' : 'to_regclass'
-  const { rows } = yield object.kind === 'STATISTICS'
-    ? sql(
-        'SELECT 1 FROM pg_statistic_ext WHERE stxname = ? AND pg_statistics_obj_is_visible(oid)',
-        object.name,
-      )
-    : sql(`SELECT 1 WHERE ${lookup}(?) IS NOT NULL`, qualified(object))
-  return rows.length > 0
+  return (yield sql(`SELECT 1 WHERE ${lookup}(?) IS NOT NULL`, qualified(object))).rows.length > 0
 }
 
 const rename = (object: Declared, name: string) =>
@@ -124,9 +123,10 @@ export function* createBesideLive(
     displaced.set(object, { ...object, name })
   }
   // A statement may drop an index before another creates it.
-  for (const object of texts.flatMap(findDeclared))
-    if (object.kind !== 'TYPE' && (object.kind !== 'SEQUENCE' || ownsSequences))
-      yield* displace(object)
+  for (const object of texts.flatMap(findDeclared)) {
+    const isShared = object.kind === 'SEQUENCE' && !ownsSequences
+    if (object.kind !== 'TYPE' && !isShared) yield* displace(object)
+  }
   for (const text of texts.flatMap((script) => splitScript(model, script))) {
     const type = findDeclared(text).find(({ kind }) => kind === 'TYPE')
     if (type !== undefined) yield* displace(type)
