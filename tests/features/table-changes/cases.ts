@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { searchIndex } from '../../../src/api/data.ts'
 import { sqlite } from '../../../src/api/drivers/sqlite.ts'
-import { createChangeLog } from '../../../src/features/table-changes/change-log.ts'
+import { ChangeLog } from '../../../src/features/table-changes/change-log.ts'
 import { createQueries } from '../../../src/features/table-changes/tables.ts'
 import { checkServer } from '../../../src/tools/cli/doctor/server.ts'
 import { checkTablesInFile } from '../../../src/tools/cli/doctor/tables.ts'
@@ -209,7 +209,7 @@ export function serverCases(place: Place): void {
     const { node } = await startPrices(place, await createTable(place))
     const queries = createQueries(node.runtime, await node.port('database'))
     // No follower reads this feed, so the test decides when a batch is appended.
-    const log = createChangeLog(queries, 'late', () => 'batch')
+    const log = new ChangeLog(queries, 'late', () => 'batch')
     const keysAfter = async (head: number) =>
       (await log.append(head))?.changes.map(({ key }) => key[0])
     const table = node.databaseSchema

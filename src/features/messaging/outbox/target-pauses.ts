@@ -1,3 +1,6 @@
+/**
+ * The destinations that a relay has paused after a failure, each with its own backoff and its own outage report.
+ */
 import { isHoldfastError } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'

@@ -1,3 +1,6 @@
+/**
+ * The public types of a participant, with one set of signatures for each kind of transaction.
+ */
 import type { Refusal } from '../../../core/errors/errors.ts'
 import type { LastResort } from '../../../core/options/last-overload.ts'
 import type { Driver } from '../../../core/ports/driver.ts'
