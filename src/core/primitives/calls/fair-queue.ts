@@ -8,8 +8,7 @@
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { Clock } from '../../runtime/clock.ts'
-import { BackendLimit } from './backend-limit.ts'
-import { type CallRequest, Lane, standingAfterMs, Ticket } from './lane.ts'
+import { type CallRequest, type Lane, standingAfterMs, Ticket, Tier } from './lane.ts'
 
 /** `full`: the queue has no room for it. `late`: it could not finish by its deadline. */
 export type ShedReason = 'full' | 'late'
@@ -59,20 +58,6 @@ export interface QueueContext {
 
 /** Shedding after a pause of this length is a new overload, with its own event. */
 const episodeGapMs = 30_000
-/** Idle keys keep their times until there are this many keys, and slow ones until there are ten times as many. */
-const rememberedKeys = 1_000
-
-/** The keys of one priority. */
-class Tier<Item> {
-  readonly lanes = new Map<string, Lane<Item>>()
-  /** Those with waiters. */
-  readonly backlogged = new Set<Lane<Item>>()
-  /** Those with waiters that are below their own limit, in the order of their turns. */
-  readonly ready = new Set<Lane<Item>>()
-  /** A guess, which saves a search for each call of a flood. */
-  largest: Lane<Item> | undefined
-  sweepAtSize = rememberedKeys
-}
 
 /** The slots to reserve so that keys which hang cannot stop the others. Over a tenth would cost a single busy key too much. */
 export function reservedFor(concurrency: number, keys: number): number {
@@ -87,8 +72,8 @@ export class FairQueue<Item> {
   readonly #reserved: number
   readonly #slowAfterMs: number
   readonly #waitingBytesMax: number
-  readonly #urgent = new Tier<Item>()
-  readonly #ordinary = new Tier<Item>()
+  readonly #urgent: Tier<Item>
+  readonly #ordinary: Tier<Item>
   #concurrency: number
   #running = 0
   #runningSlow = 0
@@ -108,6 +93,9 @@ export class FairQueue<Item> {
     this.#reserved = options.reserved ?? 0
     this.#slowAfterMs = options.slowAfterMs ?? 1_000
     this.#waitingBytesMax = options.waitingBytesMax ?? Number.POSITIVE_INFINITY
+    const lanes = { isAdaptive: options.isAdaptive === true, slowAfterMs: this.#slowAfterMs }
+    this.#urgent = new Tier({ ...lanes, isUrgent: true })
+    this.#ordinary = new Tier({ ...lanes, isUrgent: false })
   }
 
   get running(): number {
@@ -120,7 +108,7 @@ export class FairQueue<Item> {
 
   /** Starts, queues or sheds a call. The queue has no timers, so its owner calls `leave` at the deadline. */
   offer(item: Item, request: CallRequest): Ticket<Item> {
-    const lane = this.#laneOf(request)
+    const lane = this.#tierOf(request).laneOf(request.key ?? '')
     const nowMs = this.#nowMs()
     const ticket = new Ticket(item, lane, request, nowMs)
     // A free slot is never refused. That also corrects an estimate which an outage has left too high.
@@ -199,27 +187,6 @@ export class FairQueue<Item> {
 
   #tierOf({ isUrgent }: Pick<CallRequest, 'isUrgent'>): Tier<Item> {
     return isUrgent ? this.#urgent : this.#ordinary
-  }
-
-  #laneOf(request: CallRequest): Lane<Item> {
-    const { key = '', isUrgent = false } = request
-    const tier = this.#tierOf(request)
-    let lane = tier.lanes.get(key)
-    if (lane === undefined) {
-      if (tier.lanes.size >= tier.sweepAtSize) this.#forgetIdleKeys(tier)
-      lane = new Lane(key, isUrgent, this.#options.isAdaptive ? new BackendLimit() : undefined)
-      tier.lanes.set(key, lane)
-    }
-    return lane
-  }
-
-  #forgetIdleKeys(tier: Tier<Item>): void {
-    for (const lane of tier.lanes.values()) {
-      if (lane.running + lane.waiting > 0) continue
-      if (this.#isSlow(lane) && tier.lanes.size <= 10 * rememberedKeys) continue
-      tier.lanes.delete(lane.key)
-    }
-    tier.sweepAtSize = Math.max(rememberedKeys, 2 * tier.lanes.size)
   }
 
   #isSlow(lane: Lane<Item>): boolean {
@@ -350,10 +317,10 @@ export class FairQueue<Item> {
     const { newest } = lane
     if (lane.isNewestFirst && newest && lane.isTooLateAsFirst(newest, nowMs))
       this.#shed(newest, 'late')
-    for (let last = lastInLine(lane); last && lane.isTooLateAsLast(last, nowMs); ) {
+    for (let last = lane.lastInLine; last && lane.isTooLateAsLast(last, nowMs); ) {
       if (lane.isNewestFirst || this.#options.isOrdered) this.#shed(last, 'late')
       else lane.isNewestFirst = true
-      last = lastInLine(lane)
+      last = lane.lastInLine
     }
   }
 
@@ -384,7 +351,7 @@ export class FairQueue<Item> {
     const largest = tier.largest as Lane<Item>
     const isOwnLargest =
       tier.backlogged.has(arrivedIn) && this.#sizeOf(arrivedIn) >= this.#sizeOf(largest)
-    return lastInLine(isOwnLargest ? arrivedIn : largest) as Ticket<Item>
+    return (isOwnLargest ? arrivedIn : largest).lastInLine as Ticket<Item>
   }
 
   #shed(ticket: Ticket<Item>, reason: ShedReason): void {
@@ -410,8 +377,4 @@ export class FairQueue<Item> {
       waiting: this.#waiting,
     })
   }
-}
-
-function lastInLine<Item>(lane: Lane<Item>): Ticket<Item> | undefined {
-  return lane.isNewestFirst ? lane.oldest : lane.newest
 }

@@ -1,5 +1,8 @@
-/** The calls of one key in a `FairQueue`: those that wait, in the order of their arrival, and how long recent ones took. */
-import type { BackendLimit } from './backend-limit.ts'
+/**
+ * The state of a `FairQueue`. A lane has the calls of one key: those that wait, in the order of their arrival, and how long recent
+ * ones took. A tier has the lanes of one priority.
+ */
+import { BackendLimit } from './backend-limit.ts'
 
 export interface CallRequest {
   /** Calls compete by key: a procedure, a host or a tenant. */
@@ -67,6 +70,10 @@ export class Lane<Item> {
     this.key = key
     this.isUrgent = isUrgent
     this.backend = backend
+  }
+
+  get lastInLine(): Ticket<Item> | undefined {
+    return this.isNewestFirst ? this.oldest : this.newest
   }
 
   add(ticket: Ticket<Item>): void {
@@ -142,5 +149,50 @@ export class Lane<Item> {
     if (this.#lastStartMs <= this.#backlogSinceMs) return false
     if (this.backend?.isTentative && !this.isNewestFirst) return false
     return nowMs + this.backlogMs + this.neededMs(ticket) > this.dueMs(ticket)
+  }
+}
+
+/** Idle keys keep their times until there are this many keys, and slow ones until there are ten times as many. */
+const rememberedKeys = 1_000
+
+interface TierOptions {
+  readonly isUrgent: boolean
+  readonly isAdaptive: boolean
+  readonly slowAfterMs: number
+}
+
+export class Tier<Item> {
+  /** The lanes with waiters. */
+  readonly backlogged: Set<Lane<Item>> = new Set()
+  /** Those with waiters that are below their own limit, in the order of their turns. */
+  readonly ready: Set<Lane<Item>> = new Set()
+  /** A guess, which saves a search for each call of a flood. */
+  largest: Lane<Item> | undefined
+  readonly #options: TierOptions
+  readonly #lanes = new Map<string, Lane<Item>>()
+  #sweepAtSize = rememberedKeys
+
+  constructor(options: TierOptions) {
+    this.#options = options
+  }
+
+  laneOf(key: string): Lane<Item> {
+    const known = this.#lanes.get(key)
+    if (known !== undefined) return known
+    if (this.#lanes.size >= this.#sweepAtSize) this.#forgetIdleKeys()
+    const { isUrgent, isAdaptive } = this.#options
+    const lane = new Lane<Item>(key, isUrgent, isAdaptive ? new BackendLimit() : undefined)
+    this.#lanes.set(key, lane)
+    return lane
+  }
+
+  #forgetIdleKeys(): void {
+    for (const lane of this.#lanes.values()) {
+      if (lane.running + lane.waiting > 0) continue
+      const isSlow = lane.lastTookMs > this.#options.slowAfterMs
+      if (isSlow && this.#lanes.size <= 10 * rememberedKeys) continue
+      this.#lanes.delete(lane.key)
+    }
+    this.#sweepAtSize = Math.max(rememberedKeys, 2 * this.#lanes.size)
   }
 }
