@@ -16,6 +16,7 @@ import {
   createDeadline,
   createDeadlines,
   type Deadline,
+  type Deadlines,
 } from '../../../../core/runtime/lifecycle/deadlines.ts'
 import { processWide } from '../../../../core/runtime/modules/process-wide.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
@@ -40,8 +41,6 @@ export interface Registration {
   leave(): void
 }
 
-type Register = (worker: DispatchedWorker) => Registration
-
 interface Member {
   readonly worker: DispatchedWorker
   readonly deadline: Deadline
@@ -60,7 +59,7 @@ const sleepMaxMs = 60_000
 
 const dispatchers = processWide(
   'dispatcher.dispatchers',
-  () => new WeakMap<StoreClient, Register>(),
+  () => new WeakMap<StoreClient, Dispatcher>(),
 )
 
 /** Adds the worker to the dispatcher of this client, which the first worker creates. */
@@ -69,80 +68,113 @@ export function registerWorker(
   client: StoreClient,
   worker: DispatchedWorker,
 ): Registration {
-  const register = dispatchers.get(client) ?? createDispatcher(runtime, client)
-  dispatchers.set(client, register)
-  return register(worker)
+  const dispatcher = dispatchers.get(client) ?? new Dispatcher(runtime, client)
+  dispatchers.set(client, dispatcher)
+  return dispatcher.register(worker)
 }
 
-function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Register {
-  // With two, client and server work at the same time, and one slow round trip does not stop the other names.
-  const inFlightMax = batch.isSerial ? 1 : 2
-  const defer = timers.deferIsolated ?? timers.defer
-  const wakeUps = createDeadlines(clock, timers, { keepsAlive: true })
-  const exchange = splitOnRefusal<NamedExchange, BatchExchangeResult | Error>((requests) =>
-    batch.exchange(requests),
-  )
-  const awake = new Set<Member>()
-  let memberCount = 0
-  let inFlight = 0
-  let isDeferred = false
-  let isPaused = false
-  /** Only one failing worker has a request in flight at a time, so that failing workers cannot block healthy ones. */
-  let failingInFlight: Member | undefined
+type Outcome = BatchExchangeResult | Error
 
-  function wake(member: Member): void {
+class Dispatcher {
+  readonly #runtime: Runtime
+  readonly #inFlightMax: number
+  readonly #wakeUps: Deadlines
+  readonly #exchange: (
+    requests: NamedExchange[],
+  ) => Promise<readonly (Outcome | Promise<Outcome>)[]>
+  readonly #awake = new Set<Member>()
+  #memberCount = 0
+  #inFlight = 0
+  #isDeferred = false
+  #isPaused = false
+  /** Only one failing worker has a request in flight at a time, so that failing workers cannot block healthy ones. */
+  #failingInFlight: Member | undefined
+
+  constructor(runtime: Runtime, { batch }: StoreClient) {
+    this.#runtime = runtime
+    // With two, client and server work at the same time, and one slow round trip does not stop the other names.
+    this.#inFlightMax = batch.isSerial ? 1 : 2
+    this.#wakeUps = createDeadlines(runtime.clock, runtime.timers, { keepsAlive: true })
+    this.#exchange = splitOnRefusal<NamedExchange, Outcome>((requests) => batch.exchange(requests))
+  }
+
+  register(worker: DispatchedWorker): Registration {
+    const deadline = createDeadline(0, (nowMs) => {
+      deadline.atMs = nowMs + sleepMaxMs
+      this.#wake(member)
+    })
+    const member: Member = { worker, deadline, state: 'idle' }
+    this.#memberCount += 1
+    this.#wake(member)
+    return { wake: () => this.#wake(member), leave: () => this.#leave(member) }
+  }
+
+  #leave(member: Member): void {
+    if (member.state === 'left') return
+    member.state = 'left'
+    this.#awake.delete(member)
+    this.#wakeUps.remove(member.deadline)
+    this.#memberCount -= 1
+    if (this.#memberCount === 0) this.#wakeUps.close()
+  }
+
+  #wake(member: Member): void {
     if (member.state !== 'idle') return
-    awake.add(member)
-    flushSoon()
+    this.#awake.add(member)
+    this.#flushSoon()
   }
 
   /** Defers the flush, so that the results of all handlers that finish in this tick share a round trip. */
-  function flushSoon(): void {
-    if (isDeferred || isPaused || inFlight === inFlightMax) return
-    isDeferred = true
-    defer(flush)
+  #flushSoon(): void {
+    if (this.#isDeferred || this.#isPaused || this.#inFlight === this.#inFlightMax) return
+    const { timers } = this.#runtime
+    const defer = timers.deferIsolated ?? timers.defer
+    this.#isDeferred = true
+    defer(() => this.#flush())
   }
 
-  function pause(forMs: number): void {
-    if (isPaused) return
-    isPaused = true
-    timers.schedule(forMs, () => {
-      isPaused = false
-      flushSoon()
+  #pause(forMs: number): void {
+    if (this.#isPaused) return
+    this.#isPaused = true
+    this.#runtime.timers.schedule(forMs, () => {
+      this.#isPaused = false
+      this.#flushSoon()
     })
   }
 
-  function flush(): void {
-    isDeferred = false
-    const nowMs = clock.monotonicMs()
-    while (!isPaused && inFlight < inFlightMax) {
-      const requests = nextBatch(nowMs)
+  #flush(): void {
+    this.#isDeferred = false
+    const nowMs = this.#runtime.clock.monotonicMs()
+    while (!this.#isPaused && this.#inFlight < this.#inFlightMax) {
+      const requests = this.#nextBatch(nowMs)
       if (requests.size === 0) return
-      void send(requests, nowMs)
+      void this.#send(requests, nowMs)
     }
   }
 
-  function nextBatch(nowMs: number): Map<Member, NamedExchange> {
+  #nextBatch(nowMs: number): Map<Member, NamedExchange> {
     const requests = new Map<Member, NamedExchange>()
     const names = new Set<string>()
     let writes = 0
     let length = 0
-    for (const member of awake) {
+    for (const member of this.#awake) {
       const { worker, deadline } = member
       const { name } = worker
       const dueAtMs = worker.dueAtMs()
       if (dueAtMs > nowMs) {
-        awake.delete(member)
+        this.#awake.delete(member)
         deadline.atMs = Math.min(dueAtMs, nowMs + sleepMaxMs)
-        wakeUps.add(deadline)
+        this.#wakeUps.add(deadline)
         continue
       }
+      if (names.has(name)) continue
       const mustSendAlone = worker.isFailing()
-      if (names.has(name) || (mustSendAlone && (names.size > 0 || failingInFlight !== undefined)))
-        continue
-      if (mustSendAlone) failingInFlight = member
+      if (mustSendAlone) {
+        if (names.size > 0 || this.#failingInFlight !== undefined) continue
+        this.#failingInFlight = member
+      }
       const request = worker.nextRequest(nowMs)
-      awake.delete(member)
+      this.#awake.delete(member)
       member.state = 'in-flight'
       names.add(name)
       requests.set(member, { name, exchange: request })
@@ -154,10 +186,10 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): R
     return requests
   }
 
-  async function send(requests: Map<Member, NamedExchange>, sentAtMs: number): Promise<void> {
-    inFlight += 1
+  async #send(requests: Map<Member, NamedExchange>, sentAtMs: number): Promise<void> {
+    this.#inFlight += 1
     const sent = [...requests.keys()]
-    const roundTrip = exchange([...requests.values()])
+    const roundTrip = this.#exchange([...requests.values()])
     sent[0]?.worker.reportIfUnresponsive(roundTrip)
     let underused = 0
     let hasBacklog = false
@@ -175,36 +207,16 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): R
       if (outcome.isTruncated || outcome.taken.length === take.limit) hasBacklog = true
       else underused += 1
     }
-    inFlight -= 1
-    if (failingInFlight === sent[0]) failingInFlight = undefined
+    this.#inFlight -= 1
+    if (this.#failingInFlight === sent[0]) this.#failingInFlight = undefined
     if (!hasBacklog && underused >= Math.max(pacing.namesMin, sent.length / 2))
-      pause(Math.min(pacing.pauseMaxMs, clock.monotonicMs() - sentAtMs))
+      this.#pause(Math.min(pacing.pauseMaxMs, this.#runtime.clock.monotonicMs() - sentAtMs))
     // The first names of a round trip can use up its bytes and its time for maintenance, so the order rotates.
     for (const member of [...sent.slice(1), sent[0] as Member]) {
-      awake.delete(member)
-      wake(member)
+      this.#awake.delete(member)
+      this.#wake(member)
     }
-    if (awake.size > 0) flushSoon()
-  }
-
-  return (worker) => {
-    const deadline = createDeadline(0, (nowMs) => {
-      deadline.atMs = nowMs + sleepMaxMs
-      wake(member)
-    })
-    const member: Member = { worker, deadline, state: 'idle' }
-    memberCount += 1
-    wake(member)
-    return {
-      wake: () => wake(member),
-      leave() {
-        if (member.state === 'left') return
-        member.state = 'left'
-        awake.delete(member)
-        wakeUps.remove(deadline)
-        if (--memberCount === 0) wakeUps.close()
-      },
-    }
+    if (this.#awake.size > 0) this.#flushSoon()
   }
 }
 
