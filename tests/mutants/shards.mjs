@@ -36,22 +36,22 @@ export const poolCommits = [
   onFaults(
     'pool-commits-before-all-are-prepared',
     'pool/commit/commit.ts',
-    'settleAll(branches.map(prepare))',
-    'Promise.any(branches.map(prepare))',
+    'settleAll(this.#branches.map(prepare))',
+    'Promise.any(this.#branches.map(prepare))',
     'one database commits although another could not prepare',
   ),
   onFaults(
     'pool-stores-no-decision',
     'pool/commit/commit.ts',
-    'else await decider.asOwner(write).catch(rollBack)',
+    'await decider.asOwner(write).catch((error) => this.#rollBack(error))',
     '',
     'a recovery rolls back the rest of a committed transaction',
   ),
   onFaults(
     'pool-commits-its-job-early',
     'pool/commit/commit.ts',
-    "finishAll(others, 'committed'),",
-    "finishAll(others, 'committed'), last?.use(() => last.branch.finish('committed')),",
+    'await settleAll(endings)',
+    "await settleAll([...endings, last?.use(() => last.branch.finish('committed'))])",
     'a job is visible before the rows of its transaction',
   ),
   onFaults(

@@ -77,7 +77,8 @@ const markOf = (state: BroadcastState | undefined, reach: BroadcastReach): numbe
 
 /** Call it in the snapshot in which a page is read. */
 export function* readBroadcastMark(shard: Shard, reach: BroadcastReach): Steps<number | undefined> {
-  return reach === 'none' ? undefined : markOf(yield* readState(shard), reach)
+  if (reach === 'none') return undefined
+  return markOf(yield* readState(shard), reach)
 }
 
 /** Keeps broadcasts out of this database until the transaction ends. @throws {UnavailableError} */
@@ -86,7 +87,9 @@ export function* requireBroadcastMark(
   reach: BroadcastReach,
   expected: number | undefined,
 ): Steps<void> {
-  if (reach === 'none' || markOf(yield* shareState(shard), reach) === expected) return
+  if (reach === 'none') return
+  const state = yield* shareState(shard)
+  if (markOf(state, reach) === expected) return
   throw new UnavailableError(
     `a broadcast may have changed sharded rows in "${shard.name}" while they were copied; the copy is repeated`,
   )

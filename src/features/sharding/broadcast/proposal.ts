@@ -2,6 +2,7 @@
  * Writes a broadcast to the other databases before its source commits, in transactions that stay open. So a change that one of them
  * rejects is applied nowhere, and no write gets between the check and the copy.
  */
+
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../../core/errors/errors.ts'
 import { andThen, runSteps, type Shard, type Steps } from '../database/shard.ts'
@@ -31,6 +32,7 @@ import {
   readRecorded,
   readTables,
 } from './source.ts'
+import type { Changes } from './state.ts'
 
 export interface Proposal {
   /** Call it once the source has committed. @throws {OutcomeUnknownError} */
@@ -101,7 +103,8 @@ function snapshotWork(
   const { tables } = snapshot.state
   function* steps(): Steps<Outcome> {
     const checkDeferred = yield* watchDeferred(target, tables)
-    if (!(yield* applySnapshot(set, target, snapshot))) return 'current'
+    const isApplied = yield* applySnapshot(set, target, snapshot)
+    if (!isApplied) return 'current'
     if (changes.length > 0)
       yield* requireKeptKeys(set, target, yield* readReferences(target, tables), changes)
     yield* checkDeferred()
@@ -110,89 +113,112 @@ function snapshotWork(
   return { actions: [], steps: withSettings(target, steps()) }
 }
 
-function* writeCopies(
-  open: OpenBroadcast,
-  tx: unknown,
-  held: OpenCopy[],
-  { signal, isForMigration }: Options,
-): Task<void> {
-  const { router, source, previous, recorder, statements } = open
-  const { set } = router
-  const atSource = <Result>(steps: Steps<Result>): Task<Result> =>
-    wait(runSteps(source.dialect, tx, afterWork(source, steps)))
+/** The transactions of one broadcast in the other databases. */
+class Copies {
+  readonly #open: OpenBroadcast
+  readonly #tx: unknown
+  readonly #options: Options
+  /** Those that have taken the change, and wait for the source. */
+  readonly #held: OpenCopy[] = []
+
+  /** @param tx the connection of the source. */
+  constructor(open: OpenBroadcast, tx: unknown, options: Options) {
+    this.#open = open
+    this.#tx = tx
+    this.#options = options
+  }
+
+  /** Gives each copy the events, or else a snapshot. Then stores the new version in the source. */
+  *write(): Task<void> {
+    const open = this.#open
+    const { router, source, previous, recorder, statements } = open
+    const { isForMigration } = this.#options
+    const recorded = yield* this.#atSource(readRecorded(open, { isFinal: !isForMigration }))
+    let pending = previous.members
+      .filter((name) => name !== source.name)
+      .map((name) => getShard(router.set, name))
+    let { state } = open
+    let log: Changes['log']
+    let written: Changes['written']
+
+    // A broadcast without a statement is a request to compare the copies.
+    if (recorded && !isForMigration && statements.length + recorded.events.length > 0) {
+      const { actions, events } = recorded
+      log = { count: events.length, shapes: recorder.shapesDigest }
+      state = withCascades({ ...state, log }, previous, hasCascaded(open, actions))
+      const followsLog = previous.log !== undefined
+      pending = yield* this.#offerEvents(pending, { state, actions, router, followsLog })
+    }
+
+    if (pending.length > 0 || open.before !== undefined) {
+      const own = yield* this.#atSource(readOwnSnapshot(open, recorded))
+      if (open.before) {
+        const cascades = hasHiddenCascade(recorder.references, own.changes, own.rewrites)
+        state = withCascades(state, previous, cascades)
+      }
+      const snapshot: Snapshot = { ...own, state, written: isForMigration ? 'any' : own.written }
+      yield* this.#offer(pending, (target) => snapshotWork(open, target, snapshot, own.changes))
+      written = own.written.slice(0, writtenMax)
+    }
+    yield* this.#atSource(
+      endAtSource({ ...open, state }, { log, written }, recorded?.events[0]?.id),
+    )
+  }
+
+  /** Resolves with whether each copy has committed. */
+  end(isCommitted: boolean): Promise<boolean[]> {
+    return Promise.all(this.#held.map((copy) => copy.end(isCommitted)))
+  }
+
+  /** Returns the databases that need a snapshot instead. */
+  *#offerEvents(targets: readonly Shard[], version: LoggedVersion): Task<Shard[]> {
+    const workOf = (target: Shard): CopyWork => eventWork(this.#open.router.set, target, version)
+    const refused = yield* this.#offer(targets, workOf)
+    const differing = refused.filter(({ outcome }) => outcome === 'differs')
+    const repairable = refused.filter(({ outcome }) => outcome !== 'differs')
+    for (const copy of repairable) yield* this.#repair(copy)
+    const repaired = repairable.map(({ target }) => target)
+    const refusedAgain = yield* this.#offer(repaired, workOf)
+    return [...differing, ...refusedAgain].map(({ target }) => target)
+  }
+
   /** Returns the copies that did not take it. */
-  function* offer(
-    targets: readonly Shard[],
-    workOf: (target: Shard) => CopyWork,
-  ): Task<OpenCopy[]> {
-    const options = { isHeld: true, isNested: true, signal }
+  *#offer(targets: readonly Shard[], workOf: (target: Shard) => CopyWork): Task<OpenCopy[]> {
+    const { router, source } = this.#open
+    const options = { isHeld: true, isNested: true, signal: this.#options.signal }
     const opening = targets.map((target) =>
-      andThen(openCopy(set, target, workOf(target), options), (copy) => {
-        if (copy.outcome === 'applied') held.push(copy)
+      andThen(openCopy(router.set, target, workOf(target), options), (copy) => {
+        if (copy.outcome === 'applied') this.#held.push(copy)
         if (copy.outcome === 'current') throw missingMigrationError(source.name)
         return copy
       }),
     )
-    return (yield* wait(settle(opening))).filter(({ outcome }) => outcome !== 'applied')
+    const copies = yield* wait(settle(opening))
+    return copies.filter(({ outcome }) => outcome !== 'applied')
   }
-  function* repair({ target, outcome }: OpenCopy): Task<void> {
+
+  /** Reads the catalog of a stale copy again, and gives one that is behind the previous version. */
+  *#repair({ target, outcome }: OpenCopy): Task<void> {
+    const { router, source, previous } = this.#open
+    const { set } = router
+    const { signal } = this.#options
     if (outcome === 'stale' && source.dialect.name !== 'sqlite')
       yield refreshRecorder(set, target, previous.tables, signal)
-    const missed = outcome === 'behind' && (yield* atSource(readLoggedVersion(source, previous)))
+    if (outcome !== 'behind') return
+    const missed = yield* this.#atSource(readLoggedVersion(source, previous))
+    if (!missed) return
     try {
-      if (missed)
-        yield openCopy(set, target, eventWork(set, target, missed), { isNested: true, signal })
+      yield openCopy(set, target, eventWork(set, target, missed), { isNested: true, signal })
     } catch (error) {
       // The work may have repaired what this copy rejects. Otherwise the snapshot reports it.
       if (outcomeOf(error) !== 'invalid') throw error
     }
   }
 
-  const recorded = yield* atSource(readRecorded(open, { isFinal: !isForMigration }))
-  // A broadcast without a statement is a request to compare the copies.
-  const isLogged = recorded && !isForMigration && statements.length + recorded.events.length > 0
-  const log = isLogged
-    ? { count: recorded.events.length, shapes: recorder.shapesDigest }
-    : undefined
-  let pending = previous.members
-    .filter((name) => name !== source.name)
-    .map((name) => getShard(set, name))
-  let { state } = open
-  if (isLogged) {
-    const { actions } = recorded
-    state = withCascades({ ...state, log }, previous, hasCascaded(open, actions))
-    const version: LoggedVersion = {
-      state,
-      actions,
-      router,
-      followsLog: previous.log !== undefined,
-    }
-    const workOf = (target: Shard): CopyWork => eventWork(set, target, version)
-    const refused = yield* offer(pending, workOf)
-    const repairable = refused.filter(({ outcome }) => outcome !== 'differs')
-    for (const copy of repairable) yield* repair(copy)
-    const again = yield* offer(
-      repairable.map(({ target }) => target),
-      workOf,
-    )
-    pending = [...refused.filter((copy) => !repairable.includes(copy)), ...again].map(
-      ({ target }) => target,
-    )
+  #atSource<Result>(steps: Steps<Result>): Task<Result> {
+    const { source } = this.#open
+    return wait(runSteps(source.dialect, this.#tx, afterWork(source, steps)))
   }
-  const needsSnapshot = pending.length > 0 || open.before !== undefined
-  const own = needsSnapshot ? yield* atSource(readOwnSnapshot(open, recorded)) : undefined
-  if (own) {
-    if (open.before)
-      state = withCascades(
-        state,
-        previous,
-        hasHiddenCascade(recorder.references, own.changes, own.rewrites),
-      )
-    const snapshot: Snapshot = { ...own, state, written: isForMigration ? 'any' : own.written }
-    yield* offer(pending, (target) => snapshotWork(open, target, snapshot, own.changes))
-  }
-  const written = own?.written.slice(0, writtenMax)
-  yield* atSource(endAtSource({ ...open, state }, { log, written }, recorded?.events[0]?.id))
 }
 
 /** Call it after the work, on the connection of the source. It stays synchronous if that is. */
@@ -201,22 +227,22 @@ export function propose(
   tx: unknown,
   options: Options = {},
 ): Awaitable<Proposal> {
-  const held: OpenCopy[] = []
-  const end = (isCommitted: boolean) => Promise.all(held.map((copy) => copy.end(isCommitted)))
+  const copies = new Copies(open, tx, options)
   function* task(): Task<Proposal> {
     try {
-      yield* writeCopies(open, tx, held, options)
+      yield* copies.write()
     } catch (error) {
       forgetSource(open.router.set)
-      if (open.source.dialect.name !== 'sqlite') yield end(false)
+      if (open.source.dialect.name !== 'sqlite') yield copies.end(false)
       throw error
     }
     return {
       async complete() {
         open.source.replicas?.noteWrite()
-        if ((await end(true)).includes(false)) await completeCopies(open, options.signal)
+        const committed = await copies.end(true)
+        if (committed.includes(false)) await completeCopies(open, options.signal)
       },
-      withdraw: () => end(false).then(() => {}),
+      withdraw: () => copies.end(false).then(() => {}),
     }
   }
   return runTask(task())

@@ -18,6 +18,7 @@ import { digestOf } from '../guard/settings.ts'
 import type { ShardSet } from '../map/shard-map.ts'
 import { readPosition } from '../migrate/journal.ts'
 import type { Change, Image } from './recording/events.ts'
+import { verbOf } from './recording/events.ts'
 import {
   changesReferredValue,
   everyRow,
@@ -61,8 +62,8 @@ export function* readCopies(
 ): Steps<TableCopy[]> {
   const copies: TableCopy[] = []
   for (const table of tables) {
-    if (broadcast.includes(table) || (yield* findColumns(shard, table)).length > 0)
-      copies.push(yield* readCopy(shard, table, options))
+    const isNeeded = broadcast.includes(table) || (yield* findColumns(shard, table)).length > 0
+    if (isNeeded) copies.push(yield* readCopy(shard, table, options))
   }
   return copies
 }
@@ -82,9 +83,10 @@ export function diffCopies(before: TableCopy, after: TableCopy): Map<string, Cha
     row && { header: { columns }, values: new Map(row.map((one, at) => [columns[at] ?? '', one])) }
   const changes = new Map<string, Change>()
   for (const id of new Set([...before.rows.keys(), ...after.rows.keys()])) {
-    const [old, next] = [before.rows.get(id), after.rows.get(id)]
+    const old = before.rows.get(id)
+    const next = after.rows.get(id)
     if (old && next && String(old) === String(next)) continue
-    const verb = old && next ? 'UPDATE' : old ? 'DELETE' : 'INSERT'
+    const verb = verbOf(old, next)
     changes.set(id, { table: after.table, verb, before: imageOf(old), after: imageOf(next) })
   }
   return changes
@@ -149,8 +151,10 @@ export function* requireSafeCopy(
     const unknown = changes
       .filter(([id, change]) => detaches(reference, change) && !known.has(rowDigest(table, id)))
       .map(([id]) => id)
+    if (written === 'any') continue
     try {
-      if (written === 'any' || !(yield* reaches(reference, unknown))) continue
+      const wouldCascade = yield* reaches(reference, unknown)
+      if (!wouldCascade) continue
     } catch (error) {
       // Row security hides what refers to these rows, so they stay as they are.
       if (!(error instanceof ConfigurationError) || expected === undefined) throw error

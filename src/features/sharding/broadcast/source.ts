@@ -177,16 +177,15 @@ export function* readRecorded(
   const isOwn = `scope = ${textLiteral(dialect, scope)} AND shard_key = '' AND id > ${afterId} AND version = ${state.version}`
   const log = sql('holdfast_shard_row').text
   const tables = [...recorder.shapes.keys()]
-  const sizes = tables.map(
-    (
-      table,
-      at,
-    ) => `WHEN EXISTS (SELECT 1 FROM ${log} WHERE ${isOwn} AND table_name = '${table}' AND verb LIKE '%INSERT')
-      AND EXISTS (SELECT 1 FROM (SELECT 1 AS one FROM ${dialect.quote(table)} LIMIT 1 OFFSET ${set.rowsMax}) beyond) THEN ${at}`,
-  )
+  const sizes = tables.map((table, at) => {
+    const hasInserts = `EXISTS (SELECT 1 FROM ${log} WHERE ${isOwn} AND table_name = '${table}' AND verb LIKE '%INSERT')`
+    const isTooLarge = `EXISTS (SELECT 1 FROM (SELECT 1 AS one FROM ${dialect.quote(table)} LIMIT 1 OFFSET ${set.rowsMax}) beyond)`
+    return `WHEN ${hasInserts} AND ${isTooLarge} THEN ${at}`
+  })
   const keys = ['earlier', 'recent'] as const
   const lengths = keys.map((name) => `coalesce(length(${readVariable(dialect, name)}), 0)`)
   const prelude = dialect.name === 'postgres' && isFinal ? 'SET CONSTRAINTS ALL IMMEDIATE; ' : ''
+  // One round trip reads the events and checks the catalog, the sizes and the guard's keys. The join gives a row without events too.
   const rows = yield* query(`${prelude}SELECT ${eventColumns}, facts.* FROM (
       SELECT CASE WHEN ${fingerprintSql(source, recorder.tables)} = ${textLiteral(dialect, recorder.fingerprint)} THEN 1 ELSE 0 END AS is_known,
         CASE WHEN 1 = 0 THEN -1 ${sizes.join(' ')} ELSE -1 END AS too_large,

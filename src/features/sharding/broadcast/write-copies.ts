@@ -7,6 +7,7 @@ import { ConfigurationError, outcomeOf } from '../../../core/errors/errors.ts'
 import { escapeForCondition } from '../database/literals.ts'
 import { query, type Shard, type Steps, shardError } from '../database/shard.ts'
 import { insertSql } from '../resharding/rows/row-sql.ts'
+import { pagesOf } from '../sql/list.ts'
 import { isSameName, readOptionalReferences } from './references.ts'
 import { formatShape, hasSameRows, readCopy, type TableCopy } from './rows.ts'
 
@@ -25,9 +26,9 @@ function diffRows({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
   const insert = (tuples: readonly string[]) => insertSql(dialect, { table, fields }, tuples)
   const added = [...wanted.rows].flatMap(([id, row]) => (present.rows.has(id) ? [] : [row.join()]))
   const inserts: Change[] = []
-  for (let at = 0; at < added.length; at += rowsPerInsert) {
-    const tuples = added.slice(at, at + rowsPerInsert)
-    const [text, parts] = [insert(tuples), tuples.map((tuple) => insert([tuple]))]
+  for (const tuples of pagesOf(added, rowsPerInsert)) {
+    const text = insert(tuples)
+    const parts = tuples.map((tuple) => insert([tuple]))
     if (text.length < insertLengthMax) inserts.push({ text, parts })
     else inserts.push(...parts.map((part) => ({ text: part })))
   }
@@ -35,14 +36,17 @@ function diffRows({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
   const deletes: Change[] = []
   for (const [id, before] of present.rows) {
     const after = wanted.rows.get(id)
-    if (after === undefined) deletes.push({ text: `DELETE FROM ${table} WHERE ${id}` })
-    if (after === undefined || String(after) === String(before)) continue
-    // MySQL fills a column with ON UPDATE that the statement does not set.
-    const assigned = fields.flatMap(({ name }, at) =>
-      after[at] !== before[at] || (dialect.name === 'mysql' && !primaryKey.includes(name))
-        ? [`${dialect.quote(name)} = ${escapeForCondition(dialect, after[at] ?? '')}`]
-        : [],
-    )
+    if (after === undefined) {
+      deletes.push({ text: `DELETE FROM ${table} WHERE ${id}` })
+      continue
+    }
+    if (String(after) === String(before)) continue
+    const assigned = fields.flatMap(({ name }, at) => {
+      // MySQL fills a column with ON UPDATE that the statement does not set.
+      const isAlwaysSet = dialect.name === 'mysql' && !primaryKey.includes(name)
+      if (after[at] === before[at] && !isAlwaysSet) return []
+      return `${dialect.quote(name)} = ${escapeForCondition(dialect, after[at] ?? '')}`
+    })
     const verb = dialect.name === 'sqlite' ? 'UPDATE OR ABORT' : 'UPDATE'
     updates.push({ text: `${verb} ${table} SET ${assigned} WHERE ${id}` })
   }
@@ -56,7 +60,8 @@ interface Rejection {
 
 /** A change that a constraint rejects may need a later one first, so it is put off while others succeed. */
 function* applyInAnyOrder(shard: Shard, changes: readonly Change[]): Steps<Rejection | undefined> {
-  for (let pending = changes; pending.length > 0; ) {
+  let pending = changes
+  while (pending.length > 0) {
     const rejected: Change[] = []
     let failure: unknown
     let hasAdvanced = false
@@ -69,7 +74,8 @@ function* applyInAnyOrder(shard: Shard, changes: readonly Change[]): Steps<Rejec
         if (outcomeOf(shardError(shard.name, error)) !== 'invalid') throw error
         yield* query('ROLLBACK TO SAVEPOINT broadcast_change')
         failure ??= error
-        hasAdvanced ||= parts !== undefined
+        // To split a statement is progress too.
+        if (parts !== undefined) hasAdvanced = true
         rejected.push(...(parts ?? [text]).map((part) => ({ text: part })))
       }
       yield* query('RELEASE SAVEPOINT broadcast_change')
@@ -104,14 +110,18 @@ function* insertCycles(
     )
     const rows = new Map<string, readonly string[]>()
     for (const [id, row] of copy.rows) {
-      if (!remaining.delete(insertSql(shard.dialect, target, [row.join()]))) continue
+      const insert = insertSql(shard.dialect, target, [row.join()])
+      if (!remaining.has(insert)) continue
+      remaining.delete(insert)
       const detached = row.map((value, at) => (isOptional[at] ? 'NULL' : value))
       rows.set(id, detached)
       inserts.push({ text: insertSql(shard.dialect, target, [detached.join()]) })
     }
     updates.push(...diffRows(shard, { ...copy, rows }, copy).updates)
   }
-  if (updates.length === 0 || (yield* applyInAnyOrder(shard, inserts))) throw failure
+  if (updates.length === 0) throw failure
+  const rejectedInserts = yield* applyInAnyOrder(shard, inserts)
+  if (rejectedInserts) throw failure
   const rejection = yield* applyInAnyOrder(shard, [
     ...updates,
     ...changes.filter(({ text }) => remaining.has(text)),
@@ -147,7 +157,8 @@ export function* writeCopies(
   const rejection = yield* applyInAnyOrder(shard, changes)
   if (rejection) yield* insertCycles(shard, copies, rejection)
   for (const { wanted } of changed) {
-    if (hasSameRows(wanted, yield* readCopy(shard, wanted.table))) continue
+    const written = yield* readCopy(shard, wanted.table)
+    if (hasSameRows(wanted, written)) continue
     throw new ConfigurationError(
       `"${shard.name}" changes rows that are copied to the broadcast table ${wanted.table}, as a trigger would; drop that trigger, and set the value in the work`,
     )

@@ -133,7 +133,8 @@ function tableRules({ set, map, dialect }: RuleContext, table: string): Rules {
   if (check === 'implied')
     return refuse(`${isUnchecked} AND ${lacks(dialect, tables, `',${table},'`)}`)
   if (check === 'computed') {
-    const [column, count] = [dialect.quote(shards.keys[0] ?? ''), shards.names.length]
+    const column = dialect.quote(shards.keys[0] ?? '')
+    const count = shards.names.length
     const index = `(NEW.${column} % ${count} + ${count}) % ${count}`
     return refuse(`coalesce(${index}, -1) <> ${shards.names.indexOf(table)}`)
   }

@@ -53,16 +53,17 @@ const hopsMax = 100
 
 export function createRouter(set: ShardSet, { map, version }: StoredMap): Router {
   const owners = [...map.owners]
-  const { views, refresh, confirm } = createViewCache(set)
-  const { holds, namesOf, findRival, cachedViews } = createLookup(owners, views)
+  const cache = new ViewCache(set, owners)
   let { splits } = map
   const liveBuckets = () => [...owners.keys()].filter((bucket) => !isRetired(splits, bucket))
-  let [bucketOf, allBuckets] = [bucketFinder(set.placement, splits), liveBuckets()]
+  let bucketOf = bucketFinder(set.placement, splits)
+  let allBuckets = liveBuckets()
   let mapVersion = version
   let reloading: Promise<boolean> | undefined
 
+  /** Asks one database, and notes where those of its buckets have gone that it no longer holds. */
   async function follow(name: string, buckets: readonly number[], via?: Via): Promise<void> {
-    const view = await refresh(name, via)
+    const view = await cache.refresh(name, via)
     const peers = new Set<string>()
     for (const bucket of buckets) {
       if (owners[bucket] !== name || isHeld(view.buckets.get(bucket))) continue
@@ -80,8 +81,9 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
       peers.add(next)
     }
     if (peers.size === 0) return
+    // The mover may have died between the switch in the source and that in the target.
     for (const move of listMoves(view, 'left').filter(({ peer }) => peers.has(peer))) {
-      const target = await refresh(move.peer, via)
+      const target = await cache.refresh(move.peer, via)
       const waiting = arrivingBuckets(target, move)
       if (waiting.length > 0)
         await target.shard.write(completeMove(target.shard, waiting, move.moveId))
@@ -110,8 +112,8 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
     kinds: map.kinds,
     owners,
     ...watchTables(set, map),
-    cachedViews,
-    confirm,
+    cachedViews: (buckets) => cache.holdersOf(buckets),
+    confirm: (view, via) => cache.confirm(view, via),
     tableKinds: new Map(map.tableShards?.map(({ table, kinds }) => [table, kinds])),
     bucketOf: (key) => bucketOf(key),
     allBuckets: () => allBuckets,
@@ -119,15 +121,15 @@ export function createRouter(set: ShardSet, { map, version }: StoredMap): Router
       let missing = buckets
       for (let hop = 0; hop < hopsMax; hop++) {
         if (signal?.aborted) throw abortedWaitError(signal)
-        await untilAborted(
-          Promise.all(namesOf(missing).map((name) => follow(name, missing, via))),
-          signal,
-        )
-        const located = cachedViews(buckets)
+        const requests = cache.ownersOf(missing).map((name) => follow(name, missing, via))
+        await untilAborted(Promise.all(requests), signal)
+        const located = cache.holdersOf(buckets)
         if (located !== undefined) return located
-        missing = buckets.every(holds) ? buckets : buckets.filter((bucket) => !holds(bucket))
+        const notHeld = buckets.filter((bucket) => !cache.isAtOwner(bucket))
+        // Otherwise two databases claim one bucket, and all are asked again.
+        missing = notHeld.length > 0 ? notHeld : buckets
       }
-      throw notLocatedError(set, owners, missing, findRival(missing))
+      throw notLocatedError(set, owners, missing, cache.findRival(missing))
     },
     reload: async (error) => error instanceof RangeSplitError || reloadOnce(),
   }
@@ -153,77 +155,94 @@ function notLocatedError(
   )
 }
 
-function createLookup(owners: readonly string[], views: ReadonlyMap<string, ShardView>) {
-  const holds = (bucket: number): boolean =>
-    isHeld(views.get(owners[bucket] ?? '')?.buckets.get(bucket))
-  function namesOf(buckets: readonly number[]): string[] {
-    const names = buckets.map((bucket) => owners[bucket] ?? '')
+/** The last known view of each database. */
+class ViewCache {
+  readonly #set: ShardSet
+  /** The router changes this array in place. */
+  readonly #owners: readonly string[]
+  readonly #views = new Map<string, ShardView>()
+  readonly #inFlight = new Map<string, Promise<ShardView>>()
+  /** The list of all buckets is one array until the map changes, so reads of all shards need not walk it. */
+  readonly #answers = new WeakMap<readonly number[], readonly ShardView[]>()
+
+  constructor(set: ShardSet, owners: readonly string[]) {
+    this.#set = set
+    this.#owners = owners
+  }
+
+  isAtOwner(bucket: number): boolean {
+    return isHeld(this.#views.get(this.#owners[bucket] ?? '')?.buckets.get(bucket))
+  }
+
+  ownersOf(buckets: readonly number[]): string[] {
+    const names = buckets.map((bucket) => this.#owners[bucket] ?? '')
     return names.length === 1 ? names : [...new Set(names)]
   }
+
   /** A read of both databases would have the bucket's rows twice. Usually one of the views is only out of date. */
-  function findRival(buckets: readonly number[]): Rival | undefined {
-    for (const name of namesOf(buckets)) {
-      const held = views.get(name)?.buckets
-      const bucket = buckets.find((at) => owners[at] !== name && isHeld(held?.get(at)))
+  findRival(buckets: readonly number[]): Rival | undefined {
+    for (const name of this.ownersOf(buckets)) {
+      const held = this.#views.get(name)?.buckets
+      const bucket = buckets.find((at) => this.#owners[at] !== name && isHeld(held?.get(at)))
       if (bucket !== undefined) return { name, bucket }
     }
     return undefined
   }
-  /** The list of all buckets is one array until the map changes, so reads of all shards need not walk it. */
-  const answers = new WeakMap<readonly number[], readonly ShardView[]>()
-  function cachedViews(buckets: readonly number[]): readonly ShardView[] | undefined {
-    const earlier = answers.get(buckets)
-    if (earlier?.every((view) => views.get(view.shard.name) === view)) return earlier
-    if (!buckets.every(holds) || (buckets.length > 1 && findRival(buckets))) return undefined
-    const found = namesOf(buckets).map((name) => views.get(name) as ShardView)
-    if (buckets.length > 1) answers.set(buckets, found)
+
+  holdersOf(buckets: readonly number[]): readonly ShardView[] | undefined {
+    const earlier = this.#answers.get(buckets)
+    if (earlier?.every((view) => this.#views.get(view.shard.name) === view)) return earlier
+    if (!buckets.every((bucket) => this.isAtOwner(bucket))) return undefined
+    if (buckets.length > 1 && this.findRival(buckets)) return undefined
+    const found = this.ownersOf(buckets).map((name) => this.#views.get(name) as ShardView)
+    if (buckets.length > 1) this.#answers.set(buckets, found)
     return found
   }
-  return { holds, namesOf, findRival, cachedViews }
-}
 
-function createViewCache(set: ShardSet) {
-  const { clock } = set.node.runtime
-  const views = new Map<string, ShardView>()
-  const inFlight = new Map<string, Promise<ShardView>>()
+  /** Callers share one request, unless they read through a connection of their own. */
+  refresh(name: string, via?: Via): Promise<ShardView> {
+    const shard = getShard(this.#set, name)
+    const reader = via?.(shard) ?? shard
+    if (reader !== shard) return this.#fetch(shard, reader)
+    const request =
+      this.#inFlight.get(name) ??
+      this.#fetch(shard, shard).finally(() => this.#inFlight.delete(name))
+    this.#inFlight.set(name, request)
+    return request
+  }
 
-  async function fetchView(shard: Shard, reader: Shard): Promise<ShardView> {
-    const { name } = shard
-    const requestedMs = clock.monotonicMs()
-    let view = views.get(name)
-    if (!view || view.version !== Number((await reader.run(selectHead(shard))).rows[0]?.version)) {
+  confirm(view: ShardView, via?: Via): boolean | Promise<boolean> {
+    const nowMs = this.#set.node.runtime.clock.monotonicMs()
+    return nowMs < view.validUntilMs || this.#confirmLate(view, nowMs, via)
+  }
+
+  async #confirmLate(view: ShardView, nowMs: number, via?: Via): Promise<boolean> {
+    const { shard } = view
+    const reader = via?.(shard) ?? shard
+    if (reader !== shard) return (await this.#fetch(shard, reader)) === view
+    // A request in flight was sent too early to confirm the view, but it may extend the lease.
+    await this.#inFlight.get(shard.name)
+    if (nowMs < view.validUntilMs) return true
+    return (await this.refresh(shard.name)) === view
+  }
+
+  /** One version has one view, so callers can compare views by identity. */
+  async #fetch(shard: Shard, reader: Shard): Promise<ShardView> {
+    const requestedMs = this.#set.node.runtime.clock.monotonicMs()
+    let view = this.#views.get(shard.name)
+    if (view) {
+      const { rows } = await reader.run(selectHead(shard))
+      if (view.version !== Number(rows[0]?.version)) view = undefined
+    }
+    if (view === undefined) {
       const holdings = await readHoldings(reader)
-      view = views.get(name)
+      // Another request may have read this version meanwhile.
+      view = this.#views.get(shard.name)
       if (view?.version !== holdings.version)
         view = { ...holdings, shard, validUntilMs: Number.NEGATIVE_INFINITY }
-      views.set(name, view)
+      this.#views.set(shard.name, view)
     }
     if (!view.isMoving) view.validUntilMs = requestedMs + readLeaseMs
     return view
   }
-
-  function refresh(name: string, via?: Via): Promise<ShardView> {
-    const shard = getShard(set, name)
-    const reader = via?.(shard) ?? shard
-    if (reader !== shard) return fetchView(shard, reader)
-    const request =
-      inFlight.get(name) ?? fetchView(shard, shard).finally(() => inFlight.delete(name))
-    inFlight.set(name, request)
-    return request
-  }
-
-  async function confirmLate(view: ShardView, nowMs: number, via?: Via): Promise<boolean> {
-    const reader = via?.(view.shard) ?? view.shard
-    if (reader !== view.shard) return (await fetchView(view.shard, reader)) === view
-    // A request in flight was sent too early to confirm the view, but it may extend the lease.
-    await inFlight.get(view.shard.name)
-    return nowMs < view.validUntilMs || (await refresh(view.shard.name)) === view
-  }
-
-  function confirm(view: ShardView, via?: Via): boolean | Promise<boolean> {
-    const nowMs = clock.monotonicMs()
-    return nowMs < view.validUntilMs || confirmLate(view, nowMs, via)
-  }
-
-  return { views, refresh, confirm }
 }

@@ -214,7 +214,8 @@ async function checkAddedTables(
       await writeMap(added, { ...map, pendingTables: others }, version)
     throw error
   }
-  return home && !isAnnounced ? { ...map, pendingTables: [...(others ?? []), ...names] } : undefined
+  if (!home || isAnnounced) return undefined
+  return { ...map, pendingTables: [...(others ?? []), ...names] }
 }
 
 /** Waits for the open transactions that have written these tables. MySQL would lock a table only outside a transaction. */
@@ -301,7 +302,18 @@ async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
     if (set.guard !== false) await requireDistinctCounters(set, ownerShards(set, { owners }))
     return { ...map, owners, hasFullGuard: true }
   }
-  if (await findMap(set)) return undefined
+  const created = await findMap(set)
+  if (created) return undefined
+  return recoverOwners(set, map, ownerByBucket, splits)
+}
+
+/** Completes a map that was lost, with the buckets that the databases know. */
+function recoverOwners(
+  set: ShardSet,
+  map: Omit<ShardMap, 'owners'>,
+  ownerByBucket: ReadonlyMap<number, string>,
+  splits: Splits | undefined,
+): ShardMap {
   const length = splits?.ranges.length ?? set.placement.buckets
   const [anyOwner] = ownerByBucket.values()
   const owners = Array.from(

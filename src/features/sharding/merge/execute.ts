@@ -24,6 +24,8 @@ const starredTables = ({ results }: Scopes): string[] =>
     .flat()
     .flatMap(({ item, binding }) => (!item && binding?.relation.table) || [])
 
+const subqueryStages = { rows: stageRows, keys: pinKeys, matches: findMatches }
+
 export function executeMerged(
   access: ShardAccess,
   statement: ParsedStatement<Query>,
@@ -66,7 +68,7 @@ export function executeMerged(
       for (const step of steps) {
         const { select, goal } = step
         if (goal === 'result') return runResult(run, step)
-        const node = await { rows: stageRows, keys: pinKeys, matches: findMatches }[goal](run, step)
+        const node = await subqueryStages[goal](run, step)
         replacements.push({ start: select.start, end: select.end, node })
         if (goal !== 'keys') staged.add(select)
       }
@@ -82,7 +84,7 @@ export const wholeText = ({ statement }: Draft): Node =>
 const sortsGroups = ({ dialect }: Draft, { groups, order, distinct }: Select): boolean =>
   dialect.name === 'mysql' && groups.length > 0 && order.length === 0 && !distinct
 
-/** The ways to get the result, best first. The next one applies if one finds that it cannot serve. */
+/** The methods to get the result, best first. The next one applies if one finds that it cannot serve. */
 export function methodsOf(
   run: Draft,
   step: Step,
@@ -90,11 +92,12 @@ export function methodsOf(
 ): readonly ('merge' | 'concatenate' | 'whole')[] {
   const { select, outerJoin } = step
   const hasBranches = planBranches(run, step) !== undefined
-  if (select.order.length > 0 || outerJoin || !keepsRowsApart(run.partitions, select))
-    return databaseCount > 1 || hasBranches ? ['merge'] : ['whole']
-  return hasBranches || sortsGroups(run, select)
-    ? ['merge', 'concatenate', 'merge']
-    : ['concatenate', 'merge']
+  const canConcatenate =
+    select.order.length === 0 && !outerJoin && keepsRowsApart(run.partitions, select)
+  if (!canConcatenate) return databaseCount > 1 || hasBranches ? ['merge'] : ['whole']
+  // If the concatenation fails too, the last merge reports why the first has failed.
+  if (hasBranches || sortsGroups(run, select)) return ['merge', 'concatenate', 'merge']
+  return ['concatenate', 'merge']
 }
 
 export function resultClauses(run: Draft, { select }: Step): Clauses {

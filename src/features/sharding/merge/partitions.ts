@@ -84,12 +84,13 @@ export const isPartitioned = (partitions: Partitions, node: SyntaxNode): boolean
 /** The column of a partitioned table behind a binding. Origins with the same `path` are of one row. */
 function originOf(partitions: Partitions, binding: Binding | undefined) {
   const all = [...partitions.scopes.relations.values()]
-  let [path, isOptional] = ['', false]
+  let path = ''
+  let isOptional = false
   for (let next = binding; next; next = next.source) {
     const { item, table, body } = next.relation
     if (body && partitions.staged.has(body)) break
     path += ` ${all.indexOf(next.relation)}`
-    isOptional ||= next.relation.isOptional
+    if (next.relation.isOptional) isOptional = true
     if (item.kind === 'table' && partitions.has(item))
       return {
         path,
@@ -117,15 +118,15 @@ export function areColocated(
     origin.path === row?.path &&
     origin.name === columns[at] &&
     (ignoresNulls || (!origin.isOptional && (isKey || !origin.isNullable)))
+  /** Whether the equalities pair each column of one row's locator with that of the other's. */
+  const areEquated = (left: Origin, own: Locator, right: Origin, other: Locator): boolean =>
+    own.name === other.name &&
+    own.columns.every((_, at) =>
+      pairs.some(([one, two]) => isPart(one, left, own, at) && isPart(two, right, other, at)),
+    )
   return pairs.some(([left, right]) =>
     left?.locators.some((own) =>
-      right?.locators.some(
-        (other) =>
-          own.name === other.name &&
-          own.columns.every((_, at) =>
-            pairs.some(([one, two]) => isPart(one, left, own, at) && isPart(two, right, other, at)),
-          ),
-      ),
+      right?.locators.some((other) => areEquated(left, own, right, other)),
     ),
   )
 }

@@ -13,6 +13,7 @@ import { lostInLiterals } from '../query/merging/mysql-merge.ts'
 import { select } from '../query/merging/select.ts'
 import { joinNodes } from '../query/physical.ts'
 import { identifier, type Node, raw, reference } from '../query/tree.ts'
+import { indexBy } from '../sql/list.ts'
 import type { Query } from '../sql/syntax/tree.ts'
 import { descendants, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { type Clauses, resolveClauses } from './clauses.ts'
@@ -124,16 +125,9 @@ function keyOutputs({ router, partitions }: Draft, relations: readonly Relation[
 function isAmong({ dialect }: Run, outputs: Outputs, rows: readonly Row[]): Node {
   const givenIn = (row: Row) => outputs.filter(({ name }) => !/^NULL/.test(String(row[name])))
   // Postgres can take minutes to compile a long OR, so the rows with the same nulls share a list.
-  const lists = new Map<unknown, Row[]>()
-  for (const row of rows) {
-    const id =
-      dialect.name === 'postgres'
-        ? givenIn(row)
-            .map(({ name }) => name)
-            .join()
-        : row
-    if (!lists.get(id)?.push(row)) lists.set(id, [row])
-  }
+  const listOf = (row: Row) =>
+    dialect.name === 'postgres' ? String(givenIn(row).map(({ name }) => name)) : row
+  const lists = indexBy(rows, listOf)
   const matches = [...lists.values()].map((list) => {
     const first = list[0] as Row
     const given = givenIn(first)

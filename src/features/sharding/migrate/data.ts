@@ -12,7 +12,7 @@ import { createRouter, type Router } from '../map/router.ts'
 import type { CanonicalKey } from '../map/shard-key.ts'
 import { bucketsAt } from '../map/shard-map.ts'
 import { isLastValueCall } from '../pool/statement-facts.ts'
-import type { ReadShards, ShardAccess } from '../pool/types.ts'
+import type { ReadScope, ReadShards, ReadTarget, ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import { executeStatement } from '../routing/execute.ts'
 import { sqlClients } from '../sql/pool/clients.ts'
@@ -20,7 +20,7 @@ import type { Send, SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
 import { render } from '../sql/syntax/render.ts'
 import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
-import { descendants } from '../sql/syntax/walk.ts'
+import { descendants, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { type ConnectedShard, engineOf } from './connections.ts'
 import { completeCopies, writeBroadcast } from './copies/broadcast.ts'
 import { withGuard } from './copies/row-events.ts'
@@ -94,28 +94,18 @@ function createAccess(draft: Draft, router: Router, sender: Draft['sender']): Sh
         keys: keys.filter((key) => owners[router.bucketOf(key)] === shard.name),
       }))
       .filter((group) => group.keys.length > 0)
-  const read: ReadShards = (scope, work) => {
-    const some =
-      scope === 'any' || scope.length === 0
-        ? holders.slice(0, 1)
-        : scope === 'all'
-          ? holders
-          : groupsOf(scope).map(({ shard }) => shard)
-    return work(
-      some.map((shard) => {
-        const buckets = new Map(bucketsAt(owners, shard.name).map((bucket) => [bucket, owned]))
-        const view = {
-          shard,
-          buckets,
-          version: 0,
-          isMoving: false,
-          placement: '',
-          validUntilMs: Infinity,
-        }
-        return { view, use: (inner) => shard.use(inner, { isAutocommit: false }) }
-      }),
-    )
+  function shardsOf(scope: ReadScope): readonly ConnectedShard[] {
+    if (scope === 'all') return holders
+    if (scope === 'any' || scope.length === 0) return holders.slice(0, 1)
+    return groupsOf(scope).map(({ shard }) => shard)
   }
+  function targetOf(shard: ConnectedShard): ReadTarget {
+    const buckets = new Map(bucketsAt(owners, shard.name).map((bucket) => [bucket, owned]))
+    const holdings = { buckets, version: 0, isMoving: false, placement: '' }
+    const view = { ...holdings, shard, validUntilMs: Infinity }
+    return { view, use: (inner) => shard.use(inner, { isAutocommit: false }) }
+  }
+  const read: ReadShards = (scope, work) => work(shardsOf(scope).map(targetOf))
   return {
     router,
     client: sqlClients[engineOf(set)],
@@ -128,8 +118,9 @@ function createAccess(draft: Draft, router: Router, sender: Draft['sender']): Sh
     writeOne: (key, request) => (groupsOf([key])[0] as { send: Send }).send(request),
     broadcast: (request) => writeBroadcast(draft, (source) => sender(source)(request)),
     unsharded(request, isWrite) {
-      if (isWrite) requireDefaultDatabase(set)
-      return isWrite ? sender(home)(request) : home.send(request)
+      if (!isWrite) return home.send(request)
+      requireDefaultDatabase(set)
+      return sender(home)(request)
     },
     tableless: home.send,
   }
@@ -143,17 +134,12 @@ function perTableRequests(
   userFunctions: { has(name: string): boolean },
 ): SqlRequest[] | undefined {
   const { tree } = statement
-  if (
-    (tree.kind !== 'update' && tree.kind !== 'delete') ||
-    tree.limit ||
-    tree.with ||
-    tree.from ||
-    tree.table.schema
-  )
-    return undefined
+  if (tree.kind !== 'update' && tree.kind !== 'delete') return undefined
+  if (tree.limit || tree.with || tree.from || tree.table.schema) return undefined
   const { table } = tree
   const { name } = table.name
-  const [shardKey, split] = [set.logicalTables.get(name), set.tableShards.get(name)]
+  const shardKey = set.logicalTables.get(name)
+  const split = set.tableShards.get(name)
   const keys = [...(shardKey ?? []), ...(split?.keys ?? [])].map((key) => key.toLowerCase())
   const assigned = tree.assignments.flatMap(({ columns }) =>
     columns.map(({ path }) => path.at(-1)?.name.toLowerCase() ?? ''),
@@ -161,10 +147,12 @@ function perTableRequests(
   const nodes = descendants(tree)
   const isShared = (call: string) =>
     userFunctions.has(call) || (call === 'nextval' && set.guard !== false)
-  const isLocal = (node: (typeof nodes)[number]) =>
-    node.kind === 'table'
-      ? node === table || (set.broadcast.includes(node.name.name) && node.alias?.name !== name)
-      : node.kind !== 'variable' && !(node.kind === 'call' && isShared(node.name))
+  function isLocal(node: SyntaxNode): boolean {
+    if (node === table) return true
+    if (node.kind === 'table')
+      return set.broadcast.includes(node.name.name) && node.alias?.name !== name
+    return node.kind === 'call' ? !isShared(node.name) : node.kind !== 'variable'
+  }
   if (!shardKey || assigned.some((column) => keys.includes(column)) || !nodes.every(isLocal))
     return undefined
   const qualifiers = nodes.flatMap((node) =>

@@ -61,20 +61,23 @@ export function requireDefaultDatabase({ defaultDatabase }: ShardSet): void {
 export async function readLayout(set: ShardSet, shards: readonly Shard[]): Promise<Layout> {
   const map = (await findMap(set))?.map
   const owners = [...(map?.owners ?? set.placement.assign([...set.shards.keys()], []))]
-  let [splits, isMoving] = [map?.splits, map?.resharding !== undefined]
+  let splits = map?.splits
+  let isMoving = map?.resharding !== undefined
   let wasStarted = map !== undefined
   for (const shard of map ? [] : shards) {
     const holdings = await findHoldings(shard)
-    wasStarted ||= holdings !== undefined
-    isMoving ||= holdings?.isMoving === true
-    for (const [number, bucket] of holdings?.buckets ?? []) {
+    if (holdings === undefined) continue
+    wasStarted = true
+    if (holdings.isMoving) isMoving = true
+    for (const [number, bucket] of holdings.buckets) {
       if (isHeld(bucket)) owners[number] = shard.name
       else getShard(set, bucket.peer)
     }
-    if (holdings && set.placement.rangesFor) splits ??= await findSplits(shard)
-    if (holdings) requirePlacement(set, holdings.placement, splits)
+    if (set.placement.rangesFor) splits ??= await findSplits(shard)
+    requirePlacement(set, holdings.placement, splits)
   }
-  owners.forEach((name) => void getShard(set, name))
+  // `getShard` throws for a database that this process lacks.
+  for (const name of owners) getShard(set, name)
   function requireNoResharding(): void {
     if (isMoving)
       throw new StoreBusyError(

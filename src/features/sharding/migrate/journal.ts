@@ -79,14 +79,15 @@ function replacer(this: Record<string, unknown>, key: string, value: unknown): u
   }
   if (original instanceof Date) return { holdfastDate: original.toJSON() }
   if (original instanceof Uint8Array) return { holdfastBytes: [...original] }
-  return typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))
-    ? String(value)
-    : value
+  const hasNoJson =
+    typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))
+  return hasNoJson ? String(value) : value
 }
 
 function reviver(_: string, value: unknown): unknown {
   const { holdfastDate, holdfastBytes } = Object(value)
-  return holdfastDate ? new Date(holdfastDate) : holdfastBytes ? Buffer.from(holdfastBytes) : value
+  if (holdfastDate) return new Date(holdfastDate)
+  return holdfastBytes ? Buffer.from(holdfastBytes) : value
 }
 
 const scopeOf = ({ scope }: Shard, key: string, chunk: number) => `${scope} ${key} ${chunk}`
@@ -96,6 +97,7 @@ function* recordSteps<Key extends keyof Records>(
   key: Key,
 ): Steps<Records[Key] | undefined> {
   let text = ''
+  // The last chunk is shorter than the others, if need be empty.
   for (let chunk = 0; text.length === chunk * chunkLength; chunk++) {
     const select = 'SELECT version, scanned FROM holdfast_shard WHERE scope = ?'
     const [row] = (yield shard.sql(select, scopeOf(shard, key, chunk))).rows
@@ -167,7 +169,10 @@ export async function deletePending(shard: Shard, position: number): Promise<voi
       'DELETE FROM holdfast_shard WHERE scope = ?',
       scopeOf(shard, `pending ${position}`, chunk),
     )
-  for (let chunk = 0; (await shard.run(remove(chunk))).changed > 0; ) chunk++
+  for (let chunk = 0; ; chunk++) {
+    const { changed } = await shard.run(remove(chunk))
+    if (changed === 0) return
+  }
 }
 
 export async function recordApplied(shard: Shard, change: Change): Promise<void> {

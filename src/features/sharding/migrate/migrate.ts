@@ -99,8 +99,9 @@ function readStatement(set: ShardSet, source: TokenizedStatement): Statement {
   requireNoSetConfig(parsed)
   // Each database evaluates a SET by itself.
   const names = parsed.tree.kind === 'setting' ? parsed.tree.names : []
-  if (!names.some((name) => /^@[^@]/.test(name)) || !tokens.some(({ key }) => key === '('))
-    return { source, parsed }
+  const setsUserVariable = names.some((name) => /^@[^@]/.test(name))
+  const isComputed = tokens.some(({ key }) => key === '(')
+  if (!setsUserVariable || !isComputed) return { source, parsed }
   const refusal = unsupportedSql(
     'A variable that is set by a function or a query could differ between the databases',
     'Use a subquery in its place, or a constant',
@@ -120,16 +121,18 @@ async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
   for (const source of (await loadLexer(engineOf(set))).tokenize(text)) {
     const statement = readStatement(set, source)
     const tree = statement.parsed?.tree
-    if (tree?.kind === 'transaction' && tree.action === 'begin') continue
-    if (tree?.kind === 'transaction') open = undefined
-    else if (tree?.kind === 'ddl' && !isTransactional(set, source)) {
+    if (tree?.kind === 'transaction') {
+      if (tree.action === 'commit') open = undefined
+    } else if (tree?.kind === 'ddl' && !isTransactional(set, source)) {
       open = undefined
       parts.push({ isAtomic: false, statements: [statement] })
       const altered = alteredCopies(set, source)
       if (altered.length > 0) parts.push({ isAtomic: true, statements: [], altered })
+    } else if (open) {
+      open.statements.push(statement)
     } else {
-      open ??= { isAtomic: true, statements: [] }
-      if (open.statements.push(statement) === 1) parts.push(open)
+      open = { isAtomic: true, statements: [statement] }
+      parts.push(open)
     }
   }
   return parts
@@ -150,19 +153,22 @@ async function applyPart(
   if (statements.some(({ parsed }) => parsed?.tree.kind === 'ddl')) await waitForBroadcasts(draft)
   if (altered && !history) await repairCopies(draft, altered)
   for (const { source, parsed } of statements) {
-    if (parsed === undefined) await sendToHistory(draft, { text: source.text, values: [] })
-    else if (parsed.tree.kind === 'ddl') await applyInTransaction(draft, source)
-    else if (parsed.tree.kind === 'setting') {
+    const request = { text: (parsed ?? source).text, values: [] }
+    if (parsed === undefined) {
+      await sendToHistory(draft, request)
+    } else if (parsed.tree.kind === 'ddl') {
+      await applyInTransaction(draft, source)
+    } else if (parsed.tree.kind === 'setting') {
       // SET CONSTRAINTS has no value that could be read, and ends with the transaction.
       const isStep = source.tokens[1]?.key === 'constraints'
-      for (const shard of draft.members)
-        await (isStep ? draft.sender(shard) : shard.send)({ text: parsed.text, values: [] })
+      for (const shard of draft.members) {
+        const send = isStep ? draft.sender(shard) : shard.send
+        await send(request)
+      }
       draft.settings = await readJournalSettings(draft.home, assigned)
-    } else
-      await executeData(draft, parsed as ParsedStatement<Query | Write>, {
-        text: parsed.text,
-        values: [],
-      })
+    } else {
+      await executeData(draft, parsed as ParsedStatement<Query | Write>, request)
+    }
   }
   return prepareCommit(draft, file)
 }
@@ -242,11 +248,15 @@ async function applyParts(
     const file = { key, parts: first + at + 1 }
     const hasDdl = part.statements.some(({ parsed }) => parsed?.tree.kind === 'ddl')
     if (hasDdl && file.parts > applied) await rememberFindings(set)
-    const change = await whenUpToDate(set, shards, { ...part, key }, async (state) =>
-      (await countApplied(state, key)) >= file.parts
-        ? skipPart(shards, part)
-        : applyPart(await openDraft(set, state, mayBeginHistory), part, file, assigned),
-    ).catch((error: unknown) => {
+    async function applyOnce(state: JournalState): Promise<Change | undefined> {
+      const appliedNow = await countApplied(state, key)
+      if (appliedNow >= file.parts) return skipPart(shards, part)
+      const draft = await openDraft(set, state, mayBeginHistory)
+      return applyPart(draft, part, file, assigned)
+    }
+    const applying = whenUpToDate(set, shards, { ...part, key }, applyOnce)
+    const change = await applying.catch((error: unknown) => {
+      // After the first part, no failure may claim that nothing was applied.
       throw at > 0 && outcomeOf(typedError(error)) !== 'unknown' ? unfinishedError(error) : error
     })
     await forgetPending(shards, change)
@@ -289,13 +299,10 @@ export async function withMigrationConnections<Result>(
 export async function migrate(set: ShardSet, text: string, options: Options = {}): Promise<void> {
   const { id, database, discardUnfinished, signal } = options
   const parts = await abortable(set, signal, () => splitIntoParts(set, text))
-  if (database !== undefined)
-    return createSchemaIn(
-      set,
-      database,
-      parts.flatMap(({ statements }) => statements),
-      signal,
-    )
+  if (database !== undefined) {
+    const statements = parts.flatMap((part) => part.statements)
+    return createSchemaIn(set, database, statements, signal)
+  }
   const { high, low } = textHash()(id === undefined ? `text ${text}` : `id ${id}`)
   await abortable(set, signal, () => settleHistory(set, signal))
   const hasRun = await withMigrationConnections(set, options, async (shards) => {

@@ -63,14 +63,18 @@ export async function readJournal<Member extends Shard>(
     (await findRecord(shards, `pending ${position + 1}`)) ??
     (await findRecord(shards, `pending ${position}`))
   const isEmpty = !hasTables.includes(true)
+  /** For a database without a journal. `undefined` if it is empty, and the journal cannot create its tables. */
+  async function impliedPosition({ name }: Shard, hasOwnTables: boolean | undefined) {
+    if (pending?.databases.includes(name)) return pending.position - 1
+    if (hasOwnTables) return position
+    const first = await findRecord(shards, 'log 1')
+    if (first?.isFromEmpty) return 0
+    return isEmpty || name === set.defaultDatabase ? position : undefined
+  }
   const positions = new Map<Member, number>()
   for (const [at, shard] of shards.entries()) {
-    const head = heads[at]
-    if (head) positions.set(shard, head.position)
-    else if (pending?.databases.includes(shard.name)) positions.set(shard, pending.position - 1)
-    else if (hasTables[at]) positions.set(shard, position)
-    else if ((await findRecord(shards, 'log 1'))?.isFromEmpty) positions.set(shard, 0)
-    else if (isEmpty || shard.name === set.defaultDatabase) positions.set(shard, position)
+    const own = heads[at]?.position ?? (await impliedPosition(shard, hasTables[at]))
+    if (own !== undefined) positions.set(shard, own)
   }
   const history = (await findRecord(shards, `log ${position}`))?.history
   const home = history && !history.isEnded ? history.home : set.defaultDatabase
@@ -138,12 +142,14 @@ export async function applyChange(
   change: Change,
 ): Promise<void> {
   const steps = stepsFor(change.steps, shard)
-  const { step: first = 0, before: inDoubt } = (await readRecord(shard, 'head')) ?? {}
+  const { step: first = 0, before: recorded } = (await readRecord(shard, 'head')) ?? {}
   for (const [at, step] of [...steps.entries()].slice(first)) {
     const head = { position: change.position - 1, step: at }
     if (!change.isAtomic) {
       const before = await fingerprint(shard, step)
-      if (at === first && inDoubt !== undefined && inDoubt !== before) continue
+      // If the schema has changed since the step was recorded, it took effect before the interruption.
+      const hasTakenEffect = at === first && recorded !== undefined && recorded !== before
+      if (hasTakenEffect) continue
       await dropInvalidIndex(shard, step)
       await writeRecord(shard, 'head', { ...head, before })
     }
@@ -183,35 +189,41 @@ export async function exclusively<Result>(
 ): Promise<Result> {
   // With a snapshot from the read of the journal, a write would fail on every row that the application has changed since.
   const level = 'ISOLATION LEVEL READ COMMITTED'
-  for (const shard of isAtomic ? shards : []) {
-    const isMysql = shard.dialect.name === 'mysql'
-    if (isMysql) await ask(shard, `SET TRANSACTION ${level}`)
-    await ask(shard, isMysql ? 'BEGIN' : `BEGIN ${level}`)
+  if (isAtomic) {
+    for (const shard of shards) {
+      const isMysql = shard.dialect.name === 'mysql'
+      if (isMysql) await ask(shard, `SET TRANSACTION ${level}`)
+      await ask(shard, isMysql ? 'BEGIN' : `BEGIN ${level}`)
+    }
   }
   const unlock = await lockAll(set, shards, isAtomic)
   const state = await readJournal(set, shards)
   const result = await work(state)
-  if (isAtomic)
-    await commitInOrder(
-      [...new Set([...state.members, ...shards])].map((shard) => () => ask(shard, 'COMMIT')),
-    )
+  if (isAtomic) {
+    const membersFirst = [...new Set([...state.members, ...shards])]
+    await commitInOrder(membersFirst.map((shard) => () => ask(shard, 'COMMIT')))
+  }
   await unlock()
   return result
 }
 
 /** Applies the missing changes in order. */
 export async function catchUp(set: ShardSet, shards: readonly ConnectedShard[]): Promise<void> {
-  for (let isAtomic: boolean | undefined = true; isAtomic !== undefined; ) {
-    isAtomic = await exclusively<boolean | undefined>(
+  // Only the journal tells whether the next change needs transactions, so a round with the wrong guess only reads.
+  let isAtomic = true
+  for (;;) {
+    const change: Change | undefined = await exclusively(
       set,
       shards,
       isAtomic,
       async ({ missing }) => {
-        if (missing && missing.change.isAtomic === isAtomic)
+        if (missing?.change.isAtomic === isAtomic)
           for (const shard of missing.shards) await applyChange(set, shard, missing.change)
-        return missing?.change.isAtomic
+        return missing?.change
       },
     )
+    if (change === undefined) return
+    isAtomic = change.isAtomic
   }
 }
 

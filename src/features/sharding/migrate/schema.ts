@@ -42,14 +42,14 @@ export async function readDdlContext(set: ShardSet, shard: Shard): Promise<DdlCo
     shard,
     `SELECT ${isMysql ? 'DATABASE()' : 'unnest(current_schemas(false))::text'} AS name`,
   )
-  if (
-    schemas.length === 0 &&
-    (await ask(shard, "SELECT 1 WHERE current_setting('search_path') IN ('', '\"\"')")).length > 0
-  )
-    throw unsupportedSql(
-      'With an empty search_path, the sharded tables cannot be told from others',
-      'Remove the statement that empties it',
-    )
+  if (schemas.length === 0) {
+    const empty = await ask(shard, `SELECT 1 WHERE current_setting('search_path') IN ('', '""')`)
+    if (empty.length > 0)
+      throw unsupportedSql(
+        'With an empty search_path, the sharded tables cannot be told from others',
+        'Remove the statement that empties it',
+      )
+  }
   const objects = []
   for (const text of isMysql ? mysqlObjects : [postgresObjects])
     for (const row of await ask(shard, text))

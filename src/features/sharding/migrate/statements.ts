@@ -41,7 +41,9 @@ export function alteredCopies(set: ShardSet, ddl: TokenizedStatement): string[] 
     return named.length > 0 && hasKeyword(ddl, 'cascade') ? [...set.broadcast] : named
   }
   const computes = verb === 'alter' && (hasKeyword(ddl, 'add') || hasKeyword(ddl, 'using'))
-  return set.broadcast.filter((table) => computes && names.slice(2, 8).includes(table))
+  if (!computes) return []
+  // The table's name follows ALTER TABLE, perhaps after IF EXISTS, ONLY and a schema.
+  return set.broadcast.filter((table) => names.slice(2, 8).includes(table))
 }
 
 /** @param shard whose catalog resolves the names. */
@@ -66,12 +68,8 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
   const expanded = await expand(set, home, ddl)
   // ORMs send these two at each start, and no table depends on them yet.
   if (!sql.at('create', 'schema') && !sql.at('create', 'extension')) draft.requireNoResharding()
-  if (
-    expanded.some(({ on }) => on === 'default') &&
-    !sql.at('drop', 'view') &&
-    !sql.at('drop', 'index')
-  )
-    requireDefaultDatabase(set)
+  const mayLackDefault = sql.at('drop', 'view') || sql.at('drop', 'index')
+  if (expanded.some(({ on }) => on === 'default') && !mayLackDefault) requireDefaultDatabase(set)
   for (const statement of expanded[0]?.inner ?? [{ ddl, expanded }])
     await checkDefaultOnly(withSpareConnections(set), statement, async () => draft.map)
   return expanded.map(({ on, text, table, index }) => ({

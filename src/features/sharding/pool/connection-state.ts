@@ -30,10 +30,11 @@ export async function executeSet(
   if (special === 'all') return resetAll(session, 'RESET')
   if (special !== 'constraints')
     return changeSettings(session, changesOfSet(context.engine, statement), request)
-  for (const local of transaction?.locals.values() ?? []) await local.send(request)
-  // The line break ends a comment.
-  if (transaction)
+  if (transaction) {
+    for (const local of transaction.locals.values()) await local.send(request)
+    // The line break ends a comment.
     transaction.progress.commands = [...transaction.progress.commands, `${request.text}\n`]
+  }
   return context.client.empty('SET')
 }
 
@@ -60,12 +61,9 @@ function changeSettings(
   request: SqlRequest,
 ): Promise<SqlResult> {
   const names = changes.map(({ name }) => name)
-  if (
-    names.includes('autocommit') &&
-    names.length === 1 &&
-    /=\s*(1|on|true)\s*$/i.test(request.text)
-  )
-    return Promise.resolve(session.context.client.empty('SET'))
+  const enablesAutocommit =
+    String(names) === 'autocommit' && /=\s*(1|on|true)\s*$/i.test(request.text)
+  if (enablesAutocommit) return Promise.resolve(session.context.client.empty('SET'))
   const control = names.find((name) =>
     /^(autocommit|completion_type|transaction_(isolation|read_only))$/.test(name),
   )
@@ -109,12 +107,10 @@ export async function executeBound(
   request: SqlRequest,
 ): Promise<SqlResult> {
   const { effect, calls } = facts
-  if (effect === 'setting')
-    return changeSettings(
-      session,
-      calls.map((call) => changeOfCall(call, request.values)),
-      request,
-    )
+  if (effect === 'setting') {
+    const changes = calls.map((call) => changeOfCall(call, request.values))
+    return changeSettings(session, changes, request)
+  }
   if (effect === 'last value')
     return session.transaction?.lastWriter?.send(request) ?? Promise.reject(lastValueError(facts))
   const home = requireDefault(session.context, `${calls[0]?.name}()`)
@@ -158,6 +154,7 @@ async function executeSessionLock(
       pinned.locks = (await local.run(text)).length
     } else if (calls.length === 1) {
       const [cell] = Object.values(Object(client.rowsOf(result)[0]))
+      // MySQL lists no locks. An unknown result counts as if the lock is held.
       const count = isOnlyOutput ? Number(cell) : Number.NaN
       const name = calls[0]?.name ?? ''
       if (name === 'get_lock' && count !== 0) pinned.locks = before + 1

@@ -64,32 +64,33 @@ export async function readBeside<Result>(
   const { context, locals, lockSessions } = transaction
   const idle = locals.has(shard) ? undefined : lockSessions.get(shard)?.lent.tx
   if (idle) return withSettings(context.engine, idle, given, () => work(idle))
-  async function attempt(settings: Settings, mayAbandon: boolean): Promise<Result[]> {
+  /** Returns `undefined` if it has abandoned the read, which closes the connection. */
+  async function attempt(settings: Settings, mayAbandon: boolean) {
     const { tx, release } = await connect(context.set, shard, transaction.holdsConnections)
-    let results: Result[] = []
+    let done: { readonly result: Result } | undefined
     try {
-      results = await new Promise((resolve, reject) => {
+      done = await new Promise<typeof done>((resolve, reject) => {
         const { timers } = context.set.node.runtime
-        const timer = mayAbandon ? timers.schedule(checkMs, () => resolve([])) : undefined
+        const timer = mayAbandon ? timers.schedule(checkMs, () => resolve(undefined)) : undefined
         void withSettings(context.engine, tx, settings, () => work(tx))
-          .then((result) => resolve([result]), reject)
+          .then((result) => resolve({ result }), reject)
           .finally(() => timer?.cancel())
       })
-      return results
+      return done
     } finally {
-      release(results.length > 0)
+      release(done !== undefined)
     }
   }
   const quick = await attempt(given, locals.has(shard))
-  if (quick.length > 0) return quick[0] as Result
+  if (quick) return quick.result
   const limited = new Map(given)
   if (context.engine === 'mysql') limited.set('lock_wait_timeout', '1')
   else limited.set('lock_timeout', "'1s'")
-  const [result] = await attempt(limited, false).catch((error: unknown) => {
+  const slow = await attempt(limited, false).catch((error: unknown) => {
     const { errno, code } = Object(error)
     throw errno === lockWaitTimeout || code === '55P03' ? schemaChangeError(transaction) : error
   })
-  return result as Result
+  return slow?.result as Result
 }
 
 const tableWaits = `SELECT 1 FROM pg_locks WHERE locktype = 'relation' AND NOT granted
@@ -101,9 +102,8 @@ function blocksTableLock(local: LocalTransaction): Promise<boolean> {
   return local.use(async () => {
     await ask('SAVEPOINT holdfast_check')
     try {
-      return (
-        (await ask(`${tableWaits} AND pg_backend_pid() = ANY(pg_blocking_pids(pid))`)).length > 0
-      )
+      const blocked = await ask(`${tableWaits} AND pg_backend_pid() = ANY(pg_blocking_pids(pid))`)
+      return blocked.length > 0
     } finally {
       await ask('ROLLBACK TO holdfast_check')
       await ask('RELEASE holdfast_check')
@@ -133,9 +133,12 @@ export function yieldingToMigrations<Result>(
   const { timers, tasks } = transaction.context.set.node.runtime
   let hasEnded = false
   const watch = async (): Promise<void> => {
-    // If the check fails, the migration's lock timeout ends the deadlock.
-    while (!hasEnded && !(await isDeadlocked(transaction).catch(() => false)))
+    while (!hasEnded) {
+      // If the check fails, the migration's lock timeout ends the deadlock.
+      const isStuck = await isDeadlocked(transaction).catch(() => false)
+      if (isStuck) break
       await sleep(timers, checkMs, { background: true })
+    }
     if (hasEnded) return
     for (const local of transaction.locals.values())
       local.failure ??= schemaChangeError(transaction)

@@ -64,16 +64,21 @@ export class LocalTransaction {
   }
 
   async begin({ isolation, readOnly }: Characteristics, settings: Settings): Promise<void> {
-    const modes = [
-      ...(isolation ? [`ISOLATION LEVEL ${isolation}`] : []),
-      ...(readOnly === undefined ? [] : [readOnly ? 'READ ONLY' : 'READ WRITE']),
-    ]
+    const modes: string[] = []
+    if (isolation) modes.push(`ISOLATION LEVEL ${isolation}`)
+    if (readOnly !== undefined) modes.push(readOnly ? 'READ ONLY' : 'READ WRITE')
     const { branch } = this
-    const isMysql = this.#context.engine === 'mysql'
     const start = () => (branch ? this.use(branch.begin) : this.defer('BEGIN'))
-    await (isMysql ? this.apply(settings) : start())
-    if (modes.length > 0) await this.defer(`SET TRANSACTION ${modes}`)
-    await (isMysql ? start() : this.apply(settings))
+    // MySQL takes the modes and settings before the transaction begins, and Postgres inside it.
+    if (this.#context.engine === 'mysql') {
+      await this.apply(settings)
+      if (modes.length > 0) await this.defer(`SET TRANSACTION ${modes}`)
+      await start()
+    } else {
+      await start()
+      if (modes.length > 0) await this.defer(`SET TRANSACTION ${modes}`)
+      await this.apply(settings)
+    }
   }
 
   /** Lends the connection, to one caller at a time. */
@@ -151,11 +156,13 @@ export class LocalTransaction {
   async limitLockWaits(): Promise<void> {
     if (this.lockWaitMs !== undefined) return
     const waitMs = randomLockWaitMs(this.#context)
-    const seconds = Math.floor(waitMs / 1_000)
-    const isMysql = this.#context.engine === 'mysql'
-    this.lockWaitMs = isMysql ? seconds * 1_000 : waitMs
-    const name = 'innodb_lock_wait_timeout'
-    if (isMysql) return this.apply(new Map([[name, `LEAST(@@${name}, ${seconds}) DIV 1`]]))
+    if (this.#context.engine === 'mysql') {
+      const seconds = Math.floor(waitMs / 1_000)
+      const name = 'innodb_lock_wait_timeout'
+      this.lockWaitMs = seconds * 1_000
+      return this.apply(new Map([[name, `LEAST(@@${name}, ${seconds}) DIV 1`]]))
+    }
+    this.lockWaitMs = waitMs
     this.#deferred.push(`SELECT set_config('lock_timeout', '${waitMs}', true)
       WHERE current_setting('lock_timeout')::interval NOT BETWEEN '1ms' AND '${waitMs}ms'`)
   }
@@ -218,8 +225,10 @@ export class LocalTransaction {
       return this.failure
     }
     const { code, errno } = Object(error)
+    const isLockTimeout = code === '55P03' || errno === 1205
+    // One that comes earlier is the user's own.
     const isOurs = this.lockWaitMs !== undefined && tookMs > 0.9 * this.lockWaitMs
-    if (!isOurs || (code !== '55P03' && errno !== 1205)) return error
+    if (!isLockTimeout || !isOurs) return error
     const message = `deadlock assumed: a transaction with locks in several databases waited ${this.lockWaitMs} ms for a lock in "${this.shard.name}"; try restarting the transaction`
     return Object.assign(databaseError(this.#context, 'deadlock', message), { cause: error })
   }

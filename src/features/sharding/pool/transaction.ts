@@ -84,8 +84,9 @@ export const unshardedTables = 'tables that are not sharded'
 export const lendPinned = (pinned: NonNullable<SessionState['pinned']>): Connection => ({
   ...pinned.connection,
   release(isClean) {
-    if (!isClean && !pinned.isLost) pinned.connection.release(false)
-    pinned.isLost ||= !isClean
+    if (isClean || pinned.isLost) return
+    pinned.isLost = true
+    pinned.connection.release(false)
   },
 })
 
@@ -207,6 +208,7 @@ export class PoolTransaction {
     await Promise.all([...this.lockSessions.values()].map((locking) => locking.release()))
   }
 
+  /** Brings a new part to where the others are: each savepoint, with the settings and commands before it. */
   async #replay(local: LocalTransaction): Promise<void> {
     const stages = [...this.#savepoints.map(({ progress }) => progress), this.progress]
     for (const [at, { settings, commands }] of stages.entries()) {

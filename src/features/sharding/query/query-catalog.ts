@@ -96,13 +96,18 @@ function reported<Result>(
   return refresh
 }
 
+/** The facts of one database, and when they were requested. */
+interface Reading {
+  readonly text: string
+  readonly atMs: number
+  isChecking?: boolean
+}
+
 function createCache({ set, owners }: Router): CatalogCache {
   const { clock } = set.node.runtime
   const tables = [...set.tables.keys(), ...set.broadcast]
-  let known = new Map<
-    string,
-    { readonly text: string; readonly atMs: number; isChecking?: boolean }
-  >()
+  /** By database. `invalidate` replaces the map, which is how a read in flight notices it. */
+  let known = new Map<string, Reading>()
   let catalog: QueryCatalog | undefined
   let loading: Promise<QueryCatalog> | undefined
   let refreshAtMs = 0
@@ -120,7 +125,9 @@ function createCache({ set, owners }: Router): CatalogCache {
     known.set(shard.name, { text, atMs })
     if (catalog && before?.text === text) return catalog
     // What the other databases had before this change is no longer evidence.
-    for (const [name, other] of known) if (before && other.atMs < atMs) known.delete(name)
+    if (before) {
+      for (const [name, other] of known) if (other.atMs < atMs) known.delete(name)
+    }
     const facts = [...set.shards.keys()].map((name) => JSON.parse(known.get(name)?.text ?? '[]'))
     const next = logicalCatalog(set, shard.dialect.name, facts)
     for (const column of next.retyped)

@@ -108,6 +108,7 @@ const spansKeys = ({ anchor, keys }: Route): boolean =>
 
 async function execute(attempt: Attempt): Promise<readonly Row[]> {
   const { route, plan, targets, catalog, builder } = attempt
+  // A query for each physical table is preferred. A union of them can answer more.
   try {
     if (plan.branches) return await merge(attempt, plan.branches)
   } catch (error) {
@@ -122,20 +123,14 @@ async function execute(attempt: Attempt): Promise<readonly Row[]> {
   if (spansKeys(route)) requireMergeable(route, catalog)
   const target = targets[0] as ReadTarget
   const query = plan.hasUnion ? groupDependents(route.query, route.sources, catalog) : route.query
-  return (
-    await runOne(target, builder.compile(union(restrictToHeld(target.view, { ...route, query }))))
-  ).rows
+  const held = restrictToHeld(target.view, { ...route, query })
+  const { rows } = await runOne(target, builder.compile(union(held)))
+  return rows
 }
 
 async function merge(attempt: Attempt, branches: readonly Rewrite[]): Promise<readonly Row[]> {
-  const {
-    router: { set },
-    route,
-    plan,
-    targets,
-    catalog,
-    builder,
-  } = attempt
+  const { router, route, plan, targets, catalog, builder } = attempt
+  const { set } = router
   const { sources, anchor } = route
   const { rowsMax } = set
   const { dialect } = (targets[0] as ReadTarget).view.shard
@@ -181,9 +176,9 @@ async function merge(attempt: Attempt, branches: readonly Rewrite[]): Promise<re
     outer && planUnmatched(sources, outer, catalog, { dialect, rowsMax }),
   )
   const final = split.final(results, plan.first)
-  return final.finish(
-    final.rows ?? (await runOne(pickTarget(scatter), builder.compile(final.query))).rows,
-  )
+  if (final.rows) return final.finish(final.rows)
+  const { rows } = await runOne(pickTarget(scatter), builder.compile(final.query))
+  return final.finish(rows)
 }
 
 const isNow = (node: Node): boolean => is(node, 'FunctionNode') && /^now$/i.test(node.func)

@@ -2,6 +2,7 @@
  * The unique indexes and exclusion constraints of a table, with all that a query needs to compute a new row's index entry: the
  * index's expressions and condition, the generated columns that these read, and the defaults.
  */
+import { groupBy } from '../sql/list.ts'
 import type { Fact, QueryColumn } from './catalog-facts.ts'
 
 /** SQL over the unqualified columns of one row. */
@@ -75,8 +76,10 @@ function expressionOf(fact: Fact, column: QueryColumn, isPostgres: boolean): str
   if (typeof shown !== 'string') return undefined
   if (isPostgres) return shown
   // MySQL shows a constant without quotes, and bits and bytes as literals.
-  if (!isMariadb && !isExpression)
-    return /^(bit|\w*binary)\b/.test(column.type) && shown ? shown : `_utf8mb4 ${hexLiteral(shown)}`
+  if (!isMariadb && !isExpression) {
+    const isLiteral = /^(bit|\w*binary)\b/.test(column.type) && shown !== ''
+    return isLiteral ? shown : `_utf8mb4 ${hexLiteral(shown)}`
+  }
   const sql = isMariadb ? shown : decodeExpression(shown)
   return column.isGenerated || constantOnMysql.test(sql) ? withoutPlaceholders(sql) : undefined
 }
@@ -88,7 +91,8 @@ const mysqlTokens = /'(?:[^'\\]|\\.)*'|`((?:[^`]|``)+)`/gs
 
 /** The names in SQL that the engine has printed, without those of functions and types. */
 function namesIn(sql: string, isPostgres: boolean): string[] {
-  const [tokens, quote] = isPostgres ? [postgresTokens, '"'] : [mysqlTokens, '`']
+  const tokens = isPostgres ? postgresTokens : mysqlTokens
+  const quote = isPostgres ? '"' : '`'
   return [...sql.matchAll(tokens)].flatMap(
     ([, quoted, word]) => quoted?.replaceAll(quote + quote, quote) ?? word ?? [],
   )
@@ -110,9 +114,23 @@ interface Table {
   readonly isPostgres: boolean
 }
 
-function describeIndex({ facts, columns, isPostgres }: Table, parts: readonly Fact[]): UniqueIndex {
-  const [, table, name, , isPrimary, , , , operator, , condition, isDeferrable, areNullsEqual] =
-    parts[0] as Fact
+/** Names the details of a fact of the kind `unique`, which is one element of an index. */
+function toIndexPart([, table, name, , ...details]: Fact) {
+  // `whole` is the column if the element is nothing else, `shown` its SQL, and `length` that of a prefix.
+  const [isPrimary, whole, shown, length, ...onlyPostgres] = details
+  const [operator, collation, condition, isDeferrable, areNullsEqual] = onlyPostgres
+  const element = { whole, shown, length, operator, collation }
+  return { table, name, isPrimary, condition, isDeferrable, areNullsEqual, ...element }
+}
+
+type IndexPart = ReturnType<typeof toIndexPart>
+
+function describeIndex(
+  { facts, columns, isPostgres }: Table,
+  parts: readonly IndexPart[],
+): UniqueIndex {
+  const { table, name, isPrimary, operator, condition, isDeferrable, areNullsEqual } =
+    parts[0] as IndexPart
   const triggered = assignedByTriggers(facts)
   const inputs = new Map<string, IndexInput>()
   const generated = new Map<string, UniqueIndex['generated'][number]>()
@@ -143,7 +161,7 @@ function describeIndex({ facts, columns, isPostgres }: Table, parts: readonly Fa
     return { sql, reads: [...new Set(namesIn(sql, isPostgres).flatMap(read))] }
   }
 
-  function elementOf([, , , , , whole, shown, length, own, collation]: Fact): IndexElement {
+  function elementOf({ whole, shown, length, operator: own, collation }: IndexPart): IndexElement {
     const column = whole === null ? undefined : String(whole)
     if (isPostgres) {
       const { reads, sql: label } = formulaOf(String(shown))
@@ -181,13 +199,8 @@ function describeIndex({ facts, columns, isPostgres }: Table, parts: readonly Fa
 
 /** @param table one physical table, with its facts in the order of their positions. */
 export function uniqueIndexesOf(table: Table): UniqueIndex[] {
-  const parts = table.facts.filter(([kind]) => kind === 'unique')
-  return [...new Set(parts.map(([, , name]) => name))].map((name) =>
-    describeIndex(
-      table,
-      parts.filter(([, , own]) => own === name),
-    ),
-  )
+  const parts = table.facts.filter(([kind]) => kind === 'unique').map(toIndexPart)
+  return groupBy(parts, ({ name }) => name).map((own) => describeIndex(table, own))
 }
 
 /** Equal for the same index of two physical tables. */

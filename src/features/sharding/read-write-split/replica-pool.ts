@@ -156,7 +156,8 @@ export class ReplicaPool<Tx> {
     else if (wasInUse && lag.checksMissing > 0) {
       this.#lagging.add(server)
       observer.event('replicaLagged', { name, server, lagMaxMs })
-    } else if (lag.checksMissing === 0 && this.#lagging.delete(server)) {
+    } else if (lag.checksMissing === 0 && this.#lagging.has(server)) {
+      this.#lagging.delete(server)
       observer.event('replicaCaughtUp', { name, server })
     }
   }
@@ -186,7 +187,8 @@ export class ReplicaPool<Tx> {
           rows.length === 0 && server !== 'primary' && (await this.#isPrimary(query))
         return isPromoted ? undefined : parsePositionRow(rows)
       })
-      if (this.#lost.delete(server)) observer.event('serverFound', { name, server })
+      const wasLost = this.#lost.delete(server)
+      if (wasLost) observer.event('serverFound', { name, server })
       return position
     } catch (error) {
       if (!this.#lost.has(server) && !this.#isClosed) {

@@ -62,7 +62,7 @@ export function createReplicaReads(
   { fallbacks, readPosition }: { fallbacks: InFlight; readPosition(): Promise<Position> },
 ): ReplicaReads {
   const { runtime, observer } = node
-  const writes = trackWrites(node, readPosition)
+  const writes = new WritePosition(node, readPosition)
   const reached = new WeakMap<object, Position>()
 
   /** A restarted replica can be behind its last health check, so each connection is checked once for a position. */
@@ -86,8 +86,10 @@ export function createReplicaReads(
     signal: AbortSignal,
   ) {
     const { tx, release } = await replica.database.session()
-    const run = async () =>
-      !position || (await hasReached(replica, tx, position)) ? read.onReplica(tx) : undefined
+    async function run() {
+      const isCurrent = !position || (await hasReached(replica, tx, position))
+      return isCurrent ? read.onReplica(tx) : undefined
+    }
     let isClean = false
     try {
       const done = signal.aborted ? undefined : await untilAborted(run(), signal)
@@ -124,7 +126,17 @@ export function createReplicaReads(
     })
   }
 
-  return { primary, replicas, ...primaryConnections(node, primary), ...writes, hasReached, read }
+  return {
+    primary,
+    replicas,
+    ...primaryConnections(node, primary),
+    noteWrite: () => writes.noteWrite(),
+    refresh: (readOwn) => writes.refresh(readOwn),
+    required: () => writes.required(),
+    advanceTo: (position) => writes.advanceTo(position),
+    hasReached,
+    read,
+  }
 }
 
 function primaryConnections({ runtime }: HoldfastNode, primary: Database<unknown>) {
@@ -145,46 +157,60 @@ function exceedsLimit(error: unknown): boolean {
   return code === '57014' || [1969, 3024].includes(errno)
 }
 
-function trackWrites({ runtime }: HoldfastNode, readPosition: () => Promise<Position>) {
-  let position: Position | undefined
-  /** Counts writes. `position` includes the first `covered` of them. */
-  let [writes, covered] = [0, 0]
-  let reading: Promise<Position> | undefined
-  let isScheduled = false
+/** The primary's position after the last write of this process. */
+class WritePosition {
+  readonly #runtime: HoldfastNode['runtime']
+  readonly #readPosition: () => Promise<Position>
+  #position: Position | undefined
+  #writeCount = 0
+  /** How many of the writes `#position` includes. */
+  #coveredCount = 0
+  #reading: Promise<Position> | undefined
+  #isScheduled = false
 
-  async function refresh(read: typeof readPosition): Promise<Position> {
-    const count = writes
+  constructor({ runtime }: HoldfastNode, readPosition: () => Promise<Position>) {
+    this.#runtime = runtime
+    this.#readPosition = readPosition
+  }
+
+  noteWrite(): void {
+    this.#writeCount += 1
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#runtime.tasks.spawn('write-position', () => this.#refreshSoon())
+  }
+
+  async refresh(read: () => Promise<Position>): Promise<Position> {
+    const count = this.#writeCount
     const current = await read()
-    if (current !== primaryOnly && count > covered) [position, covered] = [current, count]
+    if (current !== primaryOnly && count > this.#coveredCount) {
+      this.#position = current
+      this.#coveredCount = count
+    }
     return current
   }
 
-  async function required(): Promise<Position | undefined> {
-    for (const count = writes; covered < count; ) {
-      reading ??= refresh(readPosition).finally(() => {
-        reading = undefined
+  async required(): Promise<Position | undefined> {
+    const count = this.#writeCount
+    // A request in flight may have been sent before the last write, and then another follows.
+    while (this.#coveredCount < count) {
+      this.#reading ??= this.refresh(this.#readPosition).finally(() => {
+        this.#reading = undefined
       })
-      if ((await reading) === primaryOnly && covered < count) return primaryOnly
+      const current = await this.#reading
+      if (current === primaryOnly && this.#coveredCount < count) return primaryOnly
     }
-    return position
-  }
-
-  async function refreshSoon(): Promise<void> {
-    await sleep(runtime.timers, refreshMs, { background: true })
-    isScheduled = false
-    await required()
-  }
-
-  function noteWrite(): void {
-    writes++
-    if (!isScheduled) runtime.tasks.spawn('write-position', refreshSoon)
-    isScheduled = true
+    return this.#position
   }
 
   /** The primary's own position stands in for it, so a forged one cannot exclude the replicas. */
-  function advanceTo(other: Position): void {
-    if (position === undefined || !includes(position, other)) noteWrite()
+  advanceTo(other: Position): void {
+    if (this.#position === undefined || !includes(this.#position, other)) this.noteWrite()
   }
 
-  return { refresh, required, noteWrite, advanceTo }
+  async #refreshSoon(): Promise<void> {
+    await sleep(this.#runtime.timers, refreshMs, { background: true })
+    this.#isScheduled = false
+    await this.required()
+  }
 }

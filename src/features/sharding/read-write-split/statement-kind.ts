@@ -62,9 +62,8 @@ function classify({ tree, text }: ParsedStatement): StatementKind {
   switch (tree.kind) {
     case 'transaction':
       if (tree.action === 'begin' || tree.action === 'set') return 'begin'
-      return /^(commit|rollback)$/.test(tree.action) && !/\band\s+chain\b/i.test(text)
-        ? 'end'
-        : 'write'
+      if (tree.action !== 'commit' && tree.action !== 'rollback') return 'write'
+      return /\band\s+chain\b/i.test(text) ? 'write' : 'end'
     case 'setting':
       if (tree.names.some((name) => name.endsWith('autocommit'))) return 'stateful'
       if (/\b(last_insert_id|row_count|found_rows)\s*\(\s*\)/i.test(text))

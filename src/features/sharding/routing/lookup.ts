@@ -50,27 +50,22 @@ function listedColumns(plan: Plan, condition: Expression): string[] {
   }
   const [column, ...values] = operands
   const isListed = /^(=|in|any)$/.test(operator) && values.every(isConstant)
-  return isListed && column?.kind === 'column'
-    ? [plan.schema.fold(column.path.at(-1)?.name ?? '')]
-    : []
+  if (!isListed || column?.kind !== 'column') return []
+  return [plan.schema.fold(column.path.at(-1)?.name ?? '')]
 }
 
 function findLookup(plan: Plan): Lookup | undefined {
-  const {
-    sharded: [use],
-    statement: { tree },
-  } = plan
+  const [use] = plan.sharded
+  const { tree } = plan.statement
   if (!use || tree.kind !== 'select' || !tree.where || tree.with) return undefined
   const { where, from, outputs } = tree
   if (plan.sources.length > 1 || from?.items.length !== 1 || from.items[0] !== use.reference)
     return undefined
   if (tree.distinct || tree.having || tree.groups[0] || tree.order[0] || tree.extras[0])
     return undefined
-  if (
-    use.reference.columnAliases[0] ||
-    outputs.flatMap(({ expression }) => descendants(expression)).some(({ kind }) => kind === 'call')
-  )
-    return undefined
+  const outputNodes = outputs.flatMap(({ expression }) => descendants(expression))
+  const hasCall = outputNodes.some(({ kind }) => kind === 'call')
+  if (hasCall || use.reference.columnAliases.length > 0) return undefined
   return lookupOf(plan, use, where)
 }
 

@@ -110,15 +110,17 @@ export function heldSql({ schema }: Plan, { shard }: ShardView, key: readonly st
     WHERE scope = ${literalSql(schema, shard.scope)} AND shard_key = ${shard.dialect.keyText(key)} AND state IN ('arriving', 'left'))`
 }
 
+const filterKeysMax = 100
+
 /** MySQL materializes a union, and a lock inside one takes every row that it reads. So each branch repeats the known keys. */
 function branchFilters(plan: Plan, { reference, table }: Source, naming: Naming): string[] {
   const { schema } = plan
   const [use, ...others] = plan.sharded.filter((one) => one.reference === reference)
   if (!use || others.length > 0) return []
-  const filter = (columns: readonly string[], keys: Keys | undefined) =>
-    keys && keys.length <= 100 && columns[0]
-      ? [amongSql(schema, columns.map(schema.quote), keys)]
-      : []
+  function filter(columns: readonly string[], keys: Keys | undefined): string[] {
+    if (!keys || keys.length > filterKeysMax || columns.length === 0) return []
+    return [amongSql(schema, columns.map(schema.quote), keys)]
+  }
   return [
     ...filter(schema.shardKey(table), naming.keys ?? shardKeysOf(schema, [use], naming.values)),
     ...filter(schema.tableKey(table), tableKeysOf(schema, use, naming.values)),
@@ -127,13 +129,28 @@ function branchFilters(plan: Plan, { reference, table }: Source, naming: Naming)
 
 const indexHint = /^(use|force|ignore)\b/i
 
+/** One reference to a table, with what its edits depend on. */
+interface Replacement {
+  readonly plan: Plan
+  readonly source: Source
+  readonly naming: Naming
+  readonly names: readonly string[]
+  /** The schema that the statement names on Postgres, with its dot. */
+  readonly prefix: string
+  readonly alias: string
+  /** The text of each, such as an index hint. */
+  readonly modifiers: readonly string[]
+  /** During a move, the condition that hides the rows of other databases. */
+  readonly held: string | undefined
+}
+
 function referenceEdits(
   plan: Plan,
   source: Source,
   naming: Naming,
   lock: string | undefined,
 ): Edit[] {
-  const { quote, isPostgres, shardKey, catalog } = plan.schema
+  const { quote, isPostgres, shardKey } = plan.schema
   const { reference, table } = source
   const { view } = naming
   const names = naming.names.get(reference) ?? [table]
@@ -143,39 +160,54 @@ function referenceEdits(
     plan.statement.text.slice(start, end),
   )
   const held =
-    view?.isMoving &&
-    source.kind === 'sharded' &&
-    heldSql(plan, view, columnsSql(plan, reference, shardKey(table), naming))
-  if (names.length === 1 && (!held || (isPostgres && !reference.columnAliases[0]))) {
-    const [name = table] = names
-    const namesDatabase = !isPostgres && catalog.schemas.has(reference.schema?.name ?? '')
-    const edits = name !== table || namesDatabase ? [replace(reference, prefix + quote(name))] : []
+    view?.isMoving && source.kind === 'sharded'
+      ? heldSql(plan, view, columnsSql(plan, reference, shardKey(table), naming))
+      : undefined
+  const replacement = { plan, source, naming, names, prefix, alias, modifiers, held }
+  const canFilterByJoin = isPostgres && reference.columnAliases.length === 0
+  if (names.length === 1 && (!held || canFilterByJoin)) return tableNameEdits(replacement)
+  return [replace(wholeSpan(reference), derivedTableSql(replacement, lock))]
+}
+
+function tableNameEdits(replacement: Replacement): Edit[] {
+  const { plan, source, naming, names, prefix, alias, modifiers, held } = replacement
+  const { quote, isPostgres, catalog } = plan.schema
+  const { reference, table } = source
+  const [name = table] = names
+  const namesDatabase = !isPostgres && catalog.schemas.has(reference.schema?.name ?? '')
+  const edits = name !== table || namesDatabase ? [replace(reference, prefix + quote(name))] : []
+  if (name !== table) {
+    // These modifiers come before the alias.
     const last = reference.modifiers.find((_, at) => /^(partition|\*)/i.test(modifiers[at] ?? ''))
-    if (name !== table && !reference.alias && !isRenamed(plan, reference, naming))
+    if (!reference.alias && !isRenamed(plan, reference, naming))
       edits.push(insertAt((last ?? reference).end, ` AS ${alias}`))
     // The indexes of a physical table can have other names, and a hint does not change the result.
     for (const [at, span] of reference.modifiers.entries())
-      if (name !== table && indexHint.test(modifiers[at] ?? '')) edits.push(replace(span, ''))
-    if (!held) return edits
-    // Unlike a subquery, a join without columns keeps the table's primary key and row type.
-    const { start, end } = wholeSpan(reference)
-    return [
-      insertAt(start, '('),
-      ...edits,
-      insertAt(end, ` JOIN (SELECT) AS holdfast_${start} ON ${held})`),
-    ]
+      if (indexHint.test(modifiers[at] ?? '')) edits.push(replace(span, ''))
   }
+  if (!held) return edits
+  // Unlike a subquery, a join without columns keeps the table's primary key and row type.
+  const { start, end } = wholeSpan(reference)
+  return [
+    insertAt(start, '('),
+    ...edits,
+    insertAt(end, ` JOIN (SELECT) AS holdfast_${start} ON ${held})`),
+  ]
+}
+
+function derivedTableSql(replacement: Replacement, lock: string | undefined): string {
+  const { plan, source, naming, names, prefix, alias, modifiers, held } = replacement
+  const { quote, isPostgres } = plan.schema
+  const { table } = source
   const selective = modifiers.find((text) => !indexHint.test(text))
   if (selective)
     throw unsupportedSql(
       `${selective} cannot be applied to the shards of ${table}`,
       'Leave it out, or name one shard key and table key',
     )
-  const filters = [
-    ...(held ? [held] : []),
-    ...(isPostgres && !lock ? [] : branchFilters(plan, source, naming)),
-  ]
-  const where = filters[0] ? ` WHERE ${filters.join(' AND ')}` : ''
+  const filters = held ? [held] : []
+  if (!isPostgres || lock) filters.push(...branchFilters(plan, source, naming))
+  const where = filters.length > 0 ? ` WHERE ${filters.join(' AND ')}` : ''
   const columns = unionColumns(plan, table).map(({ name }) => quote(name))
   const branches = names.map((name) => {
     const select = `SELECT ${columns.join(', ') || '*'} FROM ${prefix}${quote(name)} AS ${alias}${where}`
@@ -185,27 +217,20 @@ function referenceEdits(
   // This keeps MySQL from merging the derived table, and still lets it push conditions down. MariaDB skips the comment.
   const having =
     names.length === 1 && !lock && widensExtremes(plan, table) ? ' /*!80000 HAVING true */' : ''
-  return [replace(wholeSpan(reference), `(${branches.join(' UNION ALL ')}${having}) AS ${alias}`)]
+  return `(${branches.join(' UNION ALL ')}${having}) AS ${alias}`
 }
 
 /** MySQL names an output by its text, which the other edits change. The client would take a `?` in an alias for a parameter. */
 function outputAliases({ statement: { tree, text }, sources, schema }: Plan): Edit[] {
-  return (tree.kind === 'select' ? tree.outputs : []).flatMap(
-    ({ alias, start, end, expression }) => {
-      const hasTable = sources.some(
-        ({ reference }) => start < reference.start && reference.end < end,
-      )
-      // The merger copies a window call with the edits at its end.
-      if (
-        alias ||
-        !hasTable ||
-        descendants(expression).some((node) => node.kind === 'call' && node.window)
-      )
-        return []
-      const name = text.slice(start, end).slice(0, 255)
-      return /[?:\0\ud800-\udfff]/.test(name) ? [] : insertAt(end, ` AS ${schema.quote(name)} `)
-    },
-  )
+  if (tree.kind !== 'select') return []
+  return tree.outputs.flatMap(({ alias, start, end, expression }) => {
+    const hasTable = sources.some(({ reference }) => start < reference.start && reference.end < end)
+    if (alias || !hasTable) return []
+    // The merger copies a window call with the edits at its end.
+    if (descendants(expression).some((node) => node.kind === 'call' && node.window)) return []
+    const name = text.slice(start, end).slice(0, 255)
+    return /[?:\0\ud800-\udfff]/.test(name) ? [] : insertAt(end, ` AS ${schema.quote(name)} `)
+  })
 }
 
 export function tableEdits(plan: Plan, naming: Naming): Edit[] {

@@ -133,7 +133,8 @@ export function followsKey({ schema }: Plan, use: TableUse, leader: TableUse): b
 /** The same for the index of the physical table. */
 export function followsTable({ schema }: Plan, use: TableUse, leader: TableUse): boolean {
   const keyOf = ({ source, table }: TableUse) => termsOf(source, schema.tableKey(table))
-  const [own, other] = [use.shards, leader.shards]
+  const own = use.shards
+  const other = leader.shards
   const isAlike = !!own && own.by === other?.by && own.names.length === other.names.length
   return use === leader || (isAlike && use.proof.areEqual(keyOf(use), keyOf(leader)))
 }

@@ -26,10 +26,18 @@ function splitDefinition(definition: string): {
   let depth = 0
   let start = 0
   for (const { 0: sign, index } of sqlCode(definition, 'sqlite').matchAll(/[(),]/g)) {
-    if (sign !== '(' && depth === 1) parts.push(text.slice(start, index))
-    if (sign === '(' ? depth === 0 : depth === 1) start = index + 1
-    if (sign !== ',') depth += sign === '(' ? 1 : -1
-    if (sign === ')' && depth === 0) break
+    if (sign === '(') {
+      if (depth === 0) start = index + 1
+      depth += 1
+      continue
+    }
+    if (depth === 1) {
+      parts.push(text.slice(start, index))
+      start = index + 1
+    }
+    if (sign === ',') continue
+    depth -= 1
+    if (depth === 0) break
   }
   return {
     parts: parts.map((part) => part.replace(/\b(asc|desc)\s*$/i, '').trim()),

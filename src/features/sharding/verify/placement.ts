@@ -51,7 +51,9 @@ export async function findMisplaced(
   const { quote, keyText } = shard.dialect
   const keys = set.logicalTables.get(table) ?? []
   const tableKeys = set.tableShards.get(table)?.keys ?? keys
-  const [inOtherDatabase, inOtherTable, invalid] = [new Tally(), new Tally(), new Tally()]
+  const inOtherDatabase = new Tally()
+  const inOtherTable = new Tally()
+  const invalid = new Tally()
   for (const physical of physicalTables(set, table).filter((name) => source.catalog.has(name))) {
     const whole = {
       table: quote(physical),
@@ -62,7 +64,8 @@ export async function findMisplaced(
       const text = `SELECT ${keyText(keys.map(quote))} AS holdfast_key, ${keyText(tableKeys.map(quote))} AS holdfast_table_key,
         count(*) AS size FROM ${page.table} WHERE ${page.where} GROUP BY 1, 2`
       for (const row of await read(scan, shard, query(text))) {
-        const [key, tableKey] = [partsOf(row.holdfast_key), partsOf(row.holdfast_table_key)]
+        const key = partsOf(row.holdfast_key)
+        const tableKey = partsOf(row.holdfast_table_key)
         const place = placeOf(scan, layout, table, key, tableKey)
         const count = Number(row.size)
         if (place === undefined) invalid.add(key.join(', ') || 'NULL', count)

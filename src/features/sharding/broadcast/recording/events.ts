@@ -184,3 +184,9 @@ export const hasImages = ({ verb, oldRow, newRow }: RowEvent): boolean =>
   verb.startsWith(markers.before) ||
   ((oldRow !== undefined || !/UPDATE|DELETE/.test(verb)) &&
     (newRow !== undefined || !/UPDATE|INSERT/.test(verb)))
+
+/** What a change is, by which images of its row it has. */
+export function verbOf(before: unknown, after: unknown): Change['verb'] {
+  if (before === undefined) return 'INSERT'
+  return after === undefined ? 'DELETE' : 'UPDATE'
+}

@@ -57,12 +57,20 @@ export function* takeVersion(target: Shard, { state, followsLog }: LoggedVersion
     ...statement,
     text: `${statement.text} AND version = ${state.version - 1} AND ${fingerprint}`,
   }
-  if (!isUsable || (yield update).changed === 0) {
+  function* tryUpdate(): Steps<boolean> {
+    if (!isUsable) return false
+    const { changed } = yield update
+    return changed > 0
+  }
+  let isTaken = yield* tryUpdate()
+  if (!isTaken) {
     // This waits for the commit of the previous version.
     const { version = -1 } = (yield* readState(target, true)) ?? {}
-    if (version !== state.version - 1) return version < state.version ? 'behind' : 'current'
-    if (!isUsable || (yield update).changed === 0) return 'stale'
+    if (version >= state.version) return 'current'
+    if (version < state.version - 1) return 'behind'
+    isTaken = yield* tryUpdate()
   }
+  if (!isTaken) return 'stale'
   if (!followsLog) yield* requireMigration(target, state)
   return 'applied'
 }
@@ -102,6 +110,7 @@ function variablesOf(
   target: Shard,
   actions: readonly Action[],
 ): [Variable, string][] {
+  if (actions.length === 0) return []
   const recorder = cachedRecorder(target)
   const isPlain = target.dialect.name === 'mysql' && recorder && arePlain(recorder, actions)
   return isPlain ? guardValues(set, [], true) : logValues(set, target.scope, 'copy')
@@ -123,7 +132,7 @@ export function sessionSql(
   settings: ReadonlyMap<string, string> = new Map(),
 ): { readonly enter: string; readonly leave: string } {
   const { dialect } = target
-  const variables = actions.length > 0 ? variablesOf(set, target, actions) : []
+  const variables = variablesOf(set, target, actions)
   if (dialect.name === 'postgres') {
     const list = variables.map(([name, value]) => guardSetting(dialect, name, value))
     return { enter: `SELECT ${list}`, leave: '' }
@@ -231,7 +240,7 @@ function copyOnSqlite(
   { actions, steps }: CopyWork,
   { isHeld, isNested, signal }: CopyOptions,
 ): OpenCopy | Promise<OpenCopy> {
-  const variables = actions.length > 0 ? variablesOf(set, target, actions) : []
+  const variables = variablesOf(set, target, actions)
   function* all(): Steps<Outcome> {
     yield* query('SAVEPOINT broadcast_copy')
     const settings = variables.map(([name, value]) => guardSetting(target.dialect, name, value))
@@ -260,13 +269,14 @@ export function openCopy(
     async function transact(tx: unknown): Promise<OpenCopy & { readonly isCommitted: boolean }> {
       await dialect.run(tx, { text: begin, values: [] })
       const outcome = await runSteps(dialect, tx, work.steps)
-      const isApplied = outcome === 'applied'
-      const isCommitted = isApplied && (!options.isHeld || (await awaitDecision()))
+      let isCommitted = outcome === 'applied'
+      if (isCommitted && options.isHeld) isCommitted = await awaitDecision()
       for (const text of isCommitted ? commit : rollback)
         await dialect.run(tx, { text, values: [] })
       if (isCommitted) target.replicas?.noteWrite()
       return { ...ended(target, outcome), isCommitted }
     }
+    /** Gives the caller the open copy, and waits until it calls `end`. */
     const awaitDecision = () =>
       new Promise<boolean>((decide) => {
         function end(isCommitted: boolean): Promise<boolean> {

@@ -18,6 +18,7 @@ import {
   readEvents,
   toEvent,
 } from '../../row-log/log.ts'
+import { pagesOf } from '../../sql/list.ts'
 import {
   type Action,
   type Change,
@@ -26,6 +27,7 @@ import {
   type Image,
   imageText,
   toActions,
+  verbOf,
 } from '../recording/events.ts'
 import type { Recorder } from '../recording/recorder.ts'
 import { isSameName, watchDeferred } from '../references.ts'
@@ -85,21 +87,32 @@ function isConflict(error: unknown): boolean {
 const sameSettings = (one: Header | undefined, other: Header | undefined): boolean =>
   one?.zone === other?.zone && !one?.isUnchecked === !other?.isUnchecked
 
+/** The row at `start`, and if it is an insert, the following ones that fit into the same statement. */
+function batchAt(rows: readonly Change[], start: number): Change[] {
+  const first = rows[start] as Change
+  if (first.verb !== 'INSERT') return [first]
+  let length = 0
+  let end = start + 1
+  for (; end < rows.length; end++) {
+    const next = rows[end] as Change
+    length += imageText(next.after).length
+    const isAlike = next.verb === 'INSERT' && next.table === first.table
+    if (!isAlike || !sameSettings(headerOf(first), headerOf(next)) || length > insertLengthMax)
+      break
+  }
+  return rows.slice(start, end)
+}
+
 function* writeOnMysql(replay: Replay, rows: readonly Change[]): Steps<void> {
   const { shard } = replay
-  for (let at = 0; at < rows.length; ) {
-    const row = rows[at++] as Change
+  let at = 0
+  while (at < rows.length) {
+    const row = rows[at] as Change
+    const batch = batchAt(rows, at)
+    at += batch.length
     const header = headerOf(row)
     if (!sameSettings(header, replay.header)) yield* query(`SET ${mysqlRowSettings(shard, header)}`)
     replay.header = header
-    const batch = [row]
-    for (let length = 0; row.verb === 'INSERT' && at < rows.length; at++) {
-      const next = rows[at] as Change
-      length += imageText(next.after).length
-      const isAlike = next.verb === 'INSERT' && next.table === row.table
-      if (!isAlike || !sameSettings(header, headerOf(next)) || length > insertLengthMax) break
-      batch.push(next)
-    }
     const shape = shapeOf(replay, row.table)
     const text =
       batch.length > 1
@@ -160,8 +173,7 @@ function* write(replay: Replay, { rows, replaced }: Omit<Action, 'effects'>): St
   else for (const row of rows) yield* writeOnSqlite(replay, row, replaced.length > 0)
   const events = yield* readEvents(shard, broadcastKey, { where: 'version = 0' })
   const ids = events.map(({ id }) => id)
-  for (let at = 0; at < ids.length; at += idsPerDelete)
-    yield deleteEvents(shard, ids.slice(at, at + idsPerDelete))
+  for (const page of pagesOf(ids, idsPerDelete)) yield deleteEvents(shard, page)
   return toActions(dialect, events)
 }
 
@@ -186,11 +198,14 @@ function findCorrections(
     const id = `${table} ${imageText(image)}`
     balances.set(id, { table, image, count: (balances.get(id)?.count ?? 0) + step })
   }
-  for (const [changes, sign] of [[expected, 1] as const, [actual, -1] as const]) {
-    for (const { table, before, after } of changes) {
-      count(table, before, -sign)
-      count(table, after, sign)
-    }
+  // An image with a positive balance is missing in the copy, and one with a negative balance is too much.
+  for (const { table, before, after } of expected) {
+    count(table, before, -1)
+    count(table, after, 1)
+  }
+  for (const { table, before, after } of actual) {
+    count(table, before, 1)
+    count(table, after, -1)
   }
   const corrections = new Map<string, Change>()
   for (const { table, image, count } of balances.values()) {
@@ -199,8 +214,7 @@ function findCorrections(
     const other = corrections.get(id)
     const before = count < 0 ? image : other?.before
     const after = count > 0 ? image : other?.after
-    const verb = before && after ? 'UPDATE' : before ? 'DELETE' : 'INSERT'
-    corrections.set(id, { table, verb, before, after })
+    corrections.set(id, { table, verb: verbOf(before, after), before, after })
   }
   return verbOrder.flatMap((verb) => [...corrections.values()].filter((one) => one.verb === verb))
 }
@@ -256,8 +270,9 @@ function* reconcile(
 
 function* replayRecorded(replay: Replay, actions: readonly Action[]): Steps<void> {
   const isSqlite = replay.shard.dialect.name === 'sqlite'
-  for (let at = 0; at < actions.length; ) {
-    const action = actions[at++] as Action
+  let at = 0
+  while (at < actions.length) {
+    const action = actions[at] as Action
     const own = yield* write(replay, action)
     const direct = isSqlite ? own.slice(0, 1) : own
     const rowsOf = ({ rows, replaced }: Action): Change[] => [...rows, ...replaced]
@@ -265,12 +280,14 @@ function* replayRecorded(replay: Replay, actions: readonly Action[]): Steps<void
     const expected = [action]
     // On SQLite, the effects of AFTER triggers look like actions. The copy has just done these.
     for (const effect of own.slice(direct.length)) {
-      const next = actions[at]
-      const [one, other] = [effect.rows[0], next?.rows[0]]
-      if (next === undefined || one?.table !== other?.table || one?.verb !== other?.verb) break
+      const next = actions[at + expected.length]
+      if (next === undefined) break
+      const [done] = effect.rows
+      const [wanted] = next.rows
+      if (done?.table !== wanted?.table || done?.verb !== wanted?.verb) break
       expected.push(next)
-      at++
     }
+    at += expected.length
     yield* reconcile(replay, expected.flatMap(changesOf), own)
   }
 }

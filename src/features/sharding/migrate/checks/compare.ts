@@ -204,7 +204,8 @@ export async function watchTables(
     const shapesAfter = await readShapes(home, firsts)
     for (const logical of tables) {
       const changed = firstTable(set, logical)
-      const [before, after] = [shapesBefore.get(changed), shapesAfter.get(changed)]
+      const before = shapesBefore.get(changed)
+      const after = shapesAfter.get(changed)
       if (before && after && JSON.stringify(before) !== JSON.stringify(after))
         await checkChange(draft, { ddl, logical, changed, before, after })
     }

@@ -114,9 +114,8 @@ export function firstTableEdits(
     const before = tokens[at - (tokens[at - 1]?.key === '.' ? 3 : 1)]?.key ?? ''
     const isTable =
       beforeTable.has(before) || tokens[at + 1]?.key === '.' || offsets.includes(token.start)
-    return first && isTable
-      ? { start: token.start, end: token.end, text: dialect.quote(first) }
-      : []
+    if (!first || !isTable) return []
+    return { start: token.start, end: token.end, text: dialect.quote(first) }
   })
 }
 
@@ -138,13 +137,13 @@ export function requireLocalReference(
       `Shard both by the same key, broadcast ${parent.name}, or leave the foreign key out`,
     )
   if (!isSplit(parent)) return
-  const [from, to] = [child, parent].map(({ name }) => definition.tableShards.get(name))
-  if (
+  const from = definition.tableShards.get(child.name)
+  const to = definition.tableShards.get(parent.name)
+  const areAlike =
     from?.names.length === to?.names.length &&
     from?.by === to?.by &&
     String(from?.inShardKey) === String(to?.inShardKey)
-  )
-    return
+  if (areAlike) return
   throw unsupportedSql(
     `${subject} would cross table shards`,
     'Give both the same tableShards, or leave the foreign key out',

@@ -51,9 +51,8 @@ function expandList(context: DdlContext, sql: TokenCursor): PhysicalDdl[] {
     table: shared[0]?.physical[0],
     text: edited(sql, [{ ...span, text: listed.flatMap(namesOf).join(', ') }]),
   })
-  return shared.length === tables.length
-    ? [statement('all', tables)]
-    : [statement('default', tables), statement('others', shared)]
+  if (shared.length === tables.length) return [statement('all', tables)]
+  return [statement('default', tables), statement('others', shared)]
 }
 
 /** `name … ON table`, for indexes, triggers, policies and constraints. */
@@ -72,8 +71,10 @@ function expandOnTable(
   )
   if (other && kind === 'trigger' && !sql.isPostgres)
     throw unsupportedSql(`A trigger on ${table.name} cannot reach all rows of ${other}`, useEach)
+  // Its name must be unique in the schema, and not only in its table.
+  const isGlobal = kind === (sql.isPostgres ? 'index' : 'trigger')
   if (name && verb !== 'create') statement.refer(name)
-  else if (name && kind === (sql.isPostgres ? 'index' : 'trigger')) statement.define(name)
+  else if (name && isGlobal) statement.define(name)
   return statement.readExpressions().expand(verb === 'create' ? name : undefined)
 }
 
@@ -105,7 +106,8 @@ function expandOwned(context: DdlContext, sql: TokenCursor, kind: string): Physi
     )
   const renamed = sql.take('rename', 'to') ? sql.name() : undefined
   if (renamed) requireRenamable(tableAt(context, [...path.slice(0, -1), renamed]))
-  const column = skipPast(sql, 'owned') && sql.take('by') ? sql.path() : []
+  const hasOwner = skipPast(sql, 'owned') && sql.take('by')
+  const column = hasOwner ? sql.path() : []
   const owner = findOwner(context, kind, path)
   if (column.length > 1) {
     // One sequence serves all table shards, and is dropped with the first.
@@ -186,9 +188,8 @@ function alteredKind(context: DdlContext, sql: TokenCursor): string {
   const schema = path.at(-2)?.name
   if (schema !== undefined && !context.schemas.includes(schema)) return 'table'
   if (findOwner(context, 'index', path)) return 'index'
-  return ['sequence', 'any sequence'].some((kind) => findOwner(context, kind, path))
-    ? 'sequence'
-    : 'table'
+  const isSequence = ['sequence', 'any sequence'].some((kind) => findOwner(context, kind, path))
+  return isSequence ? 'sequence' : 'table'
 }
 
 function expandTable(context: DdlContext, sql: TokenCursor, verb: string): PhysicalDdl[] {

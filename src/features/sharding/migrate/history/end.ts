@@ -37,7 +37,8 @@ async function requireLocalReferences({ set, home, members }: Draft): Promise<vo
   const tableOf = (quoted: string) =>
     tableAt(context, [{ name: logicalName(set, unquote(quoted)), start: 0, end: 0 }])
   for (const key of read ? await home.read(read(home, tables)) : []) {
-    const [child, parent] = [tableOf(key.child), tableOf(key.parent)]
+    const child = tableOf(key.child)
+    const parent = tableOf(key.parent)
     if (members.length === 1 && !set.tableShards.has(parent.name)) continue
     try {
       requireLocalReference(context, child, parent)

@@ -83,7 +83,8 @@ async function recover(set: ShardSet, shard: Shard, id: BranchId): Promise<boole
     )
   }
   const { outcome, order } = await decide(set, shardOf(id.label), transactionId)
-  for (const label of order.at(-1) === labelOf(shard) ? order.slice(0, -1) : []) {
+  const predecessors = order.at(-1) === labelOf(shard) ? order.slice(0, -1) : []
+  for (const label of predecessors) {
     const prepared = await requireBranches(set, shardOf(label)).prepared()
     if (prepared.map(transactionOf).includes(transactionId)) return true
   }
@@ -98,30 +99,51 @@ export async function settleAll(tasks: readonly Promise<unknown>[]): Promise<voi
     if (result.status === 'rejected') throw result.reason
 }
 
-export function createRecoveryScan(set: ShardSet): () => Promise<void> {
-  const shards = [...set.shards.values()]
-  const seen = new Map<Shard, ReadonlySet<string>>()
-  let scans = 0
-  return async () => {
+/** Ends the prepared branches that have outlasted the time between two of its runs. */
+class RecoveryScan {
+  readonly #set: ShardSet
+  /** The keys of the branches that the last run found in each database. */
+  readonly #seen = new Map<Shard, ReadonlySet<string>>()
+  #completedRuns = 0
+
+  constructor(set: ShardSet) {
+    this.#set = set
+  }
+
+  async run(): Promise<void> {
+    const set = this.#set
+    const shards = [...set.shards.values()]
     let hasOldBranch = false
+    /** The branches that must commit last get a second turn. */
     const waiting: [Shard, BranchId][] = []
-    await settleAll(
-      shards.map(async (shard) => {
-        const prepared = await requireBranches(set, shard).prepared()
-        const old = prepared.filter(({ key }) => seen.get(shard)?.has(key))
-        seen.set(shard, new Set(prepared.map(({ key }) => key)))
-        hasOldBranch ||= old.length > 0
-        const own = old.filter(({ key }) => key.startsWith(prefixOf(set)))
-        await settleAll(
-          own.map(async (id) => {
-            if (await recover(set, shard, id)) waiting.push([shard, id])
-          }),
-        )
-      }),
-    ).finally(() => settleAll(waiting.map(([shard, id]) => recover(set, shard, id))))
-    if (++scans % scansPerCleanup !== 0 || hasOldBranch) return
+    const recoverIn = async (shard: Shard): Promise<void> => {
+      const old = await this.#findOld(shard)
+      if (old.length > 0) hasOldBranch = true
+      const own = old.filter(({ key }) => key.startsWith(prefixOf(set)))
+      const recoveries = own.map(async (id) => {
+        const mustWait = await recover(set, shard, id)
+        if (mustWait) waiting.push([shard, id])
+      })
+      await settleAll(recoveries)
+    }
+    try {
+      await settleAll(shards.map(recoverIn))
+    } finally {
+      await settleAll(waiting.map(([shard, id]) => recover(set, shard, id)))
+    }
+
+    this.#completedRuns += 1
+    // An old branch, also one of `twoPhaseCommit`, may still need its decision.
+    if (hasOldBranch || this.#completedRuns % scansPerCleanup !== 0) return
     const beforeMs = set.node.runtime.clock.wallMs() - recordsRetainMs
     await settleAll(shards.map((shard) => requireBranches(set, shard).forget(beforeMs)))
+  }
+
+  async #findOld(shard: Shard): Promise<BranchId[]> {
+    const prepared = await requireBranches(this.#set, shard).prepared()
+    const before = this.#seen.get(shard)
+    this.#seen.set(shard, new Set(prepared.map(({ key }) => key)))
+    return prepared.filter(({ key }) => before?.has(key))
   }
 }
 
@@ -131,11 +153,11 @@ export async function recoverAbandoned(set: ShardSet, signal: AbortSignal): Prom
   // Where they cannot be listed, no atomic pool has started. The mover reports a database that is down.
   const lists = await Promise.all(stores.map((store) => store?.prepared().catch(() => [])))
   if (!lists.flat().some((id) => id?.key.startsWith(prefixOf(set)))) return
-  const scan = createRecoveryScan(set)
+  const scan = new RecoveryScan(set)
   try {
-    await scan()
+    await scan.run()
     await sleep(set.node.runtime.timers, scanMs, { signal })
-    await scan()
+    await scan.run()
   } catch (error) {
     if (!signal.aborted) set.node.observer.event('branchRecoveryFailed', { name: set.name, error })
   }
@@ -144,7 +166,7 @@ export async function recoverAbandoned(set: ShardSet, signal: AbortSignal): Prom
 export function createRecoveryPart(set: ShardSet): Part & { start(): Promise<void> } {
   const task = `recovery of prepared transactions of the shards "${set.name}"`
   const stores = [...set.shards.values()].map((shard) => requireBranches(set, shard))
-  const scan = createRecoveryScan(set)
+  const scan = new RecoveryScan(set)
   let loop: Promise<void> | undefined
   const { running, signal } = createLifecycle(`the ${task}`, { close: () => loop })
   const retries = {
@@ -165,7 +187,7 @@ export function createRecoveryPart(set: ShardSet): Part & { start(): Promise<voi
       const subject = `the atomic pool of the shards "${set.name}"`
       const reachable = stores.filter((_, at) => results[at]?.status === 'fulfilled')
       await Promise.all(reachable.map((store) => requireNoPooler(subject, store)))
-      loop ??= repeatUntilStopped(set.node.runtime, retries, () => scan().then(() => scanMs))
+      loop ??= repeatUntilStopped(set.node.runtime, retries, () => scan.run().then(() => scanMs))
     },
   }
 }

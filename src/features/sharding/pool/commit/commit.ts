@@ -54,13 +54,15 @@ async function prepare(local: LocalTransaction): Promise<void> {
   const { shard } = local
   const branch = local.branch as SessionBranch
   await local.use(async (tx) => {
-    const texts = [
-      'INSERT INTO holdfast_shard_copied (scope, bucket, shard_key) VALUES (?, 0, ?)',
-      'DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key = ?',
-    ]
-    if (shard.dialect.name === 'mysql' && local.lockedBuckets.size > 0)
+    if (shard.dialect.name === 'mysql' && local.lockedBuckets.size > 0) {
+      // The mover waits for the lock on this row: see `preparedScope`.
+      const texts = [
+        'INSERT INTO holdfast_shard_copied (scope, bucket, shard_key) VALUES (?, 0, ?)',
+        'DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key = ?',
+      ]
       for (const text of texts)
         await shard.dialect.run(tx, shard.sql(text, preparedScope(shard), branch.id.key))
+    }
     await branch.prepare()
   })
 }
@@ -93,58 +95,116 @@ async function lastBranchOf(transaction: PoolTransaction): Promise<LocalTransact
 }
 
 async function commitInTwoPhases(transaction: PoolTransaction): Promise<void> {
-  const { set } = transaction.context
-  const [decider, id] = [transaction.first as LocalTransaction, transaction.id as string]
   const last = await lastBranchOf(transaction)
-  const others = [...transaction.progress.writers].filter((one) => one !== decider && one !== last)
-  const branches = last ? [...others, last] : others
-  const record = commitRecord(last ? branches.map(({ shard }) => shard) : [])
-  const finishAll = (locals: readonly LocalTransaction[], outcome: BranchOutcome) =>
-    settleAll(locals.map((local) => finish(set, local, outcome)))
-  const report = (error: unknown): undefined =>
-    void set.node.observer.event('branchRecoveryFailed', { name: set.name, error })
+  await new TwoPhaseCommit(transaction, last).run()
+}
 
-  async function rollBack(cause: unknown): Promise<never> {
-    if (decider !== last) await decider.rollback()
-    await finishAll(branches, 'rolled-back').catch(report)
-    throw cause
+class TwoPhaseCommit {
+  readonly #set: ShardSet
+  readonly #id: string
+  /** The first part, whose database stores the decision. It is prepared only if it is also the last. */
+  readonly #decider: LocalTransaction
+  /** The part with Holdfast's own rows, which must not be visible before the others. */
+  readonly #last: LocalTransaction | undefined
+  /** The remaining writers. */
+  readonly #others: readonly LocalTransaction[]
+  /** All that are prepared, in the order of their commits. */
+  readonly #branches: readonly LocalTransaction[]
+
+  constructor(transaction: PoolTransaction, last: LocalTransaction | undefined) {
+    const decider = transaction.first as LocalTransaction
+    const writers = [...transaction.progress.writers]
+    this.#set = transaction.context.set
+    this.#id = transaction.id as string
+    this.#decider = decider
+    this.#last = last
+    this.#others = writers.filter((one) => one !== decider && one !== last)
+    this.#branches = last ? [...this.#others, last] : this.#others
   }
-  /** Decides on another connection. */
-  async function resolve(error: Error, proposal?: string): Promise<void> {
-    const ask = () => decide(set, decider.shard, id, proposal).catch(report)
+
+  async run(): Promise<void> {
+    const decider = this.#decider
+    await requireBranches(this.#set, decider.shard).check()
+    preparing.add(this.#id)
+    try {
+      await settleAll(this.#branches.map(prepare)).catch((error) => this.#rollBack(error))
+      await this.#writeDecision()
+    } finally {
+      preparing.delete(this.#id)
+    }
+    if (decider !== this.#last) await this.#commitDecider()
+    await this.#commitBranches()
+  }
+
+  async #writeDecision(): Promise<void> {
+    const decider = this.#decider
+    const record = commitRecord(this.#last ? this.#branches.map(({ shard }) => shard) : [])
+    const { clock } = this.#set.node.runtime
+    const write = () => recordDecision(decider, this.#id, record, clock.wallMs())
+    if (decider === this.#last) {
+      // The pool may be full, so it tries its own connection first. On MariaDB a prepared branch still occupies that.
+      await write().catch((error: Error) => this.#resolve(error, record))
+      return
+    }
+    await decider.asOwner(write).catch((error) => this.#rollBack(error))
+  }
+
+  /** This commits the decision. */
+  async #commitDecider(): Promise<void> {
+    try {
+      await this.#decider.commit()
+    } catch (error) {
+      await this.#decider.rollback()
+      await this.#resolve(error as Error)
+    }
+  }
+
+  async #commitBranches(): Promise<void> {
+    const decider = this.#decider
+    const last = this.#last
+    try {
+      const endings = [this.#finishAll(this.#others, 'committed')]
+      if (decider !== last) endings.push(decider.release())
+      await settleAll(endings)
+      if (last) await finish(this.#set, last, 'committed')
+    } catch (cause) {
+      last?.destroy() // it stays prepared
+      throw new OutcomeUnknownError(
+        `the transaction has committed, but not every database shows it yet (${errorMessage(cause)}); do not repeat it: recovery completes the commit`,
+        { cause, details: { committedIn: decider.shard.name } },
+      )
+    }
+  }
+
+  /**
+   * Decides on another connection, and returns only if the stored decision is to commit.
+   * @param proposal is stored if there is no decision yet. Without one, a rollback is.
+   */
+  async #resolve(error: Error, proposal?: string): Promise<void> {
+    const decider = this.#decider
+    const ask = () =>
+      decide(this.#set, decider.shard, this.#id, proposal).catch((cause) => this.#report(cause))
+    let decision = await ask()
     // On MariaDB this is the first connection that a proposal can use, so its loss must not leave the branches prepared.
-    const decision = (await ask()) ?? (proposal ? await ask() : undefined)
+    if (decision === undefined && proposal) decision = await ask()
     if (decision?.outcome === 'committed') return
-    if (decision) return rollBack(proposal ? tooSlowError() : error)
-    for (const local of branches) local.destroy()
+    if (decision) return this.#rollBack(proposal ? tooSlowError() : error)
+    for (const local of this.#branches) local.destroy()
     throw unknownCommitError(decider.shard.name, error.cause ?? error)
   }
 
-  await requireBranches(set, decider.shard).check()
-  preparing.add(id)
-  try {
-    await settleAll(branches.map(prepare)).catch(rollBack)
-    const write = () => recordDecision(decider, id, record, set.node.runtime.clock.wallMs())
-    // The pool may be full, so it tries its own connection first. On MariaDB a prepared branch still occupies that.
-    if (decider === last) await write().catch((error: Error) => resolve(error, record))
-    else await decider.asOwner(write).catch(rollBack)
-  } finally {
-    preparing.delete(id)
+  async #rollBack(cause: unknown): Promise<never> {
+    if (this.#decider !== this.#last) await this.#decider.rollback()
+    await this.#finishAll(this.#branches, 'rolled-back').catch((error) => this.#report(error))
+    throw cause
   }
-  if (decider !== last)
-    await decider.commit().catch((error: Error) => decider.rollback().then(() => resolve(error)))
-  try {
-    await settleAll([
-      finishAll(others, 'committed'),
-      ...(decider === last ? [] : [decider.release()]),
-    ])
-    if (last) await finish(set, last, 'committed')
-  } catch (cause) {
-    last?.destroy() // it stays prepared
-    throw new OutcomeUnknownError(
-      `the transaction has committed, but not every database shows it yet (${errorMessage(cause)}); do not repeat it: recovery completes the commit`,
-      { cause, details: { committedIn: decider.shard.name } },
-    )
+
+  #finishAll(locals: readonly LocalTransaction[], outcome: BranchOutcome): Promise<void> {
+    return settleAll(locals.map((local) => finish(this.#set, local, outcome)))
+  }
+
+  #report(error: unknown): undefined {
+    this.#set.node.observer.event('branchRecoveryFailed', { name: this.#set.name, error })
   }
 }
 

@@ -245,7 +245,8 @@ async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> 
 /** @returns `false` if a concurrent write invalidated the pass. The key then stays in the log. */
 async function copyLarge(copy: CopyContext, keys: Keys, isRetry = false): Promise<boolean> {
   const source = copy.source.shard
-  const [[key, bucket] = ['', 0]] = keys
+  const [key = ''] = keys.keys()
+  const bucket = keys.get(key)
   const keyStatement = (head: string, tail = '') =>
     source.sql(
       `${head} FROM holdfast_shard_change WHERE scope = ? AND bucket = ${bucket} AND shard_key = ? ${tail}`,

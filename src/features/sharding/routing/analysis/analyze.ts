@@ -102,23 +102,25 @@ function visitStatement(
   const region = regionIn(parent)
   const { scope, visitUnused } = declareCommonTables(state, tree, outer, region)
   let result: QueryRelation = { ...unknownRelation, region }
-  if (tree.kind === 'select') result = visitSelect(state, tree, scope, region)
-  else if (isWrite(tree)) {
+  const unresolved = () => scopeIn(scope, { ...emptyNamespace, isOpen: true })
+  if (tree.kind === 'select') {
+    result = visitSelect(state, tree, scope, region)
+  } else if (isWrite(tree)) {
     const after =
       tree.kind === 'insert'
         ? visitInsert(state, tree, scope, region)
         : visitUpdateOrDelete(state, tree, scope, region)
     visitItems(state, tree.returning, after, region)
     result = { ...project(state, tree.returning, after, () => region), region }
+  } else if (tree.kind === 'values') {
+    for (const { cells } of tree.samples) visitItems(state, cells, scope, region)
+    visitTail(state, tree, unresolved(), region)
   } else {
-    if (tree.kind === 'values')
-      for (const { cells } of tree.samples) visitItems(state, cells, scope, region)
-    else {
-      const { columns, isOpen } = visitStatement(state, tree.left, scope, region)
-      visitStatement(state, tree.right, scope, region)
-      result = { columns: columns.map(({ name, label }) => ({ name, label })), isOpen, region }
-    }
-    visitTail(state, tree, scopeIn(scope, { ...emptyNamespace, isOpen: true }), region)
+    // The columns of a set operation have the names of its left side, and nothing is known of their values.
+    const { columns, isOpen } = visitStatement(state, tree.left, scope, region)
+    visitStatement(state, tree.right, scope, region)
+    result = { columns: columns.map(({ name, label }) => ({ name, label })), isOpen, region }
+    visitTail(state, tree, unresolved(), region)
   }
   visitUnused()
   if (!isWrite(tree)) state.results.set(tree, result)
@@ -213,7 +215,8 @@ function visitNamed(
   region: Region,
 ): NamedRelation {
   const { name } = item.name
-  if (++state.uses > usesMax)
+  state.uses += 1
+  if (state.uses > usesMax)
     throw unsupportedSql(`The statement uses tables more than ${usesMax} times`, 'Split it')
   if (item.schema) return visitTable(state, item, region)
   const similar = [...scope.commonTables.keys()].find(
@@ -308,7 +311,10 @@ function visitSelect(state: Analysis, select: Select, outer: Scope, region: Regi
   visitItems(state, select.groups, { ...scope, outputs }, region)
   const aliases = select.outputs.flatMap(({ alias, expression }) => {
     const name = alias && schema.fold(alias.name)
-    return name && terms.get(expression) !== (columnOf(scope, name) ?? null) ? [name] : []
+    if (!name) return []
+    const column = columnOf(scope, name)
+    const isSameColumn = column !== undefined && terms.get(expression) === column
+    return isSameColumn ? [] : [name]
   })
   const late = { ...scope, outputs, aliases }
   const distinct = typeof select.distinct === 'boolean' ? [] : select.distinct

@@ -6,6 +6,8 @@
  *     EXPLAIN SELECT count(*) FROM orders
  *       → EXPLAIN of the partial query in each database, below the steps of the merge
  */
+
+import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { ReadTarget, WriteTarget } from '../../pool/types.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
@@ -13,10 +15,10 @@ import type { ExplainClause } from '../../sql/syntax/tree.ts'
 import { type RoutedCall, runWithoutRows } from '../call.ts'
 import { checkUnsharded, executeRoute } from '../execute.ts'
 import type { Route } from '../route.ts'
+import type { Schema } from '../schema.ts'
 import { completeRoute, runCheck } from '../writes/execute.ts'
 import { checkNewRows } from '../writes/new-rows.ts'
 import { describeRoute, scopeOf } from './describe.ts'
-import { type DatabasePlans, reportSql } from './report.ts'
 import type { PlannedStatement, StatementPlan } from './types.ts'
 
 export interface Explain extends ExplainClause {
@@ -114,4 +116,61 @@ async function analyzeWrite(
   const request = prefixed(route.request)
   if (route.keys.length === 0) return runWithoutRows(access, request)
   return access.write(route.keys, ([target]) => (target as WriteTarget).send(request))
+}
+
+/** The rows of each statement's EXPLAIN. */
+type DatabasePlans = Map<PlannedStatement, readonly unknown[]>
+
+/** MySQL's traditional format is a table, and all others have one column. */
+function rowLines(row: unknown): string[] {
+  const cells = Object.entries(row as object)
+  if (cells.length === 1) return textOf(cells[0]?.[1]).trimEnd().split('\n')
+  const given = cells.filter(([, value]) => value !== null)
+  return [given.map(([name, value]) => `${name}=${textOf(value)}`).join(' ')]
+}
+
+function reportLines(plan: StatementPlan, plans: DatabasePlans): string[] {
+  const steps = plan.steps.flatMap(({ kind, description, statements }, at) => [
+    `${at + 1}. ${kind}: ${description}`,
+    ...statements.flatMap((statement) => [
+      `   ${statement.database}: ${statement.sql.replaceAll(/\s*\n\s*/g, ' ')}`,
+      ...(plans.get(statement) ?? []).flatMap(rowLines).map((line) => `      ${line}`),
+    ]),
+  ])
+  return [`Holdfast ${plan.kind} in ${plan.databases.join(', ')}: ${plan.reason}`, ...steps]
+}
+
+/** The plan as `explain()` gives it. Each statement has the database's `plan` in place of its values. */
+function reportJson(plan: StatementPlan, plans: DatabasePlans): object {
+  function planOf(statement: PlannedStatement): unknown {
+    const [cell] = Object.values(Object(plans.get(statement)?.[0]))
+    return typeof cell === 'string' || Buffer.isBuffer(cell) ? JSON.parse(textOf(cell)) : cell
+  }
+  const steps = plan.steps.map((step) => ({
+    ...step,
+    statements: step.statements.map((one) => ({ ...one, values: undefined, plan: planOf(one) })),
+  }))
+  return { Holdfast: { ...plan, steps } }
+}
+
+/**
+ * The answer to the EXPLAIN of a statement with several parts: Holdfast's plan, with each database's own below its SQL.
+ * A query that returns the report in the column of the engine's own plans.
+ */
+function reportSql(
+  { isPostgres }: Schema,
+  plan: StatementPlan,
+  plans: DatabasePlans,
+  format: string | undefined,
+): SqlRequest {
+  if (format === 'json') {
+    const json = JSON.stringify(reportJson(plan, plans), undefined, 2)
+    return isPostgres
+      ? { text: 'SELECT $1::json AS "QUERY PLAN"', values: [`[${json}]`] }
+      : { text: 'SELECT ? AS `EXPLAIN`', values: [json] }
+  }
+  const lines = reportLines(plan, plans)
+  return isPostgres
+    ? { text: 'SELECT unnest($1::text[]) AS "QUERY PLAN"', values: [lines] }
+    : { text: 'SELECT ? AS `EXPLAIN`', values: [lines.join('\n')] }
 }

@@ -114,14 +114,12 @@ function resultSteps(
     const clauses = resultClauses(draft, step)
     const statements = partials(draft, step, clauses, views)
     const { select, outerJoin } = step
-    const actions = [
-      'Gathers the rows in one database',
-      ...(outerJoin ? ['keeps each unmatched row of the left join once'] : []),
-      ...(scatteringOf(draft, step, clauses).split.regroups ? ['combines the aggregates'] : []),
-      ...(select.distinct ? ['removes duplicates'] : []),
-      ...(clauses.order.length > 0 ? ['sorts'] : []),
-      ...pageActions(step),
-    ]
+    const actions = ['Gathers the rows in one database']
+    if (outerJoin) actions.push('keeps each unmatched row of the left join once')
+    if (scatteringOf(draft, step, clauses).split.regroups) actions.push('combines the aggregates')
+    if (select.distinct) actions.push('removes duplicates')
+    if (clauses.order.length > 0) actions.push('sorts')
+    actions.push(...pageActions(step))
     return [
       { kind: 'run', description: 'Runs a partial query in each database.', statements },
       mergeStep(actions),

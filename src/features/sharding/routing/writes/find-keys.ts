@@ -73,6 +73,10 @@ export function rowsOf(tree: Filtered): Parts {
   return [' FROM ', wholeSpan(tree.table), ...(from ? [', ', from] : []), ...filter]
 }
 
+/** The ORDER BY of a write, if it has one. */
+export const orderOf = ({ order }: UpdateOrDelete): Parts =>
+  order.flatMap((item, at) => [at === 0 ? ' ORDER BY ' : ', ', item, ` ${item.direction}`])
+
 interface FoundKeys {
   readonly keys: Keys
   /** Whether MySQL's `sql_safe_updates` is on, for a write that names no keys. */

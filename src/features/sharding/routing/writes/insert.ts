@@ -118,7 +118,8 @@ export function batchSql(
 ): SqlRequest {
   const { values } = request
   const names = hasReaders ? namesOf(plan, values) : new Map()
-  const naming = { names: names.set(insert.table, [table]), values }
+  names.set(insert.table, [table])
+  const naming = { names, values }
   const isWhole = own === undefined || own.length === rows.length
   if (isWhole && edits.length === 0) return rewritten(plan, request, naming, clock)
   const parts = isWhole ? undefined : partsWithRows(plan.statement.text, rows, own)

@@ -87,8 +87,10 @@ function keyColumns(schema: Schema, insert: Insert, { table }: TableUse): KeyCol
   }))
 }
 
-function placeOf({ keyBounds, shards, table }: TableUse, parts: CanonicalKey): Place {
-  const [key, tableKey] = [parts.slice(0, keyBounds.length), parts.slice(keyBounds.length)]
+/** @param parts those of the shard key, and then those of the table key. */
+export function placeOf({ keyBounds, shards, table }: TableUse, parts: CanonicalKey): Place {
+  const key = parts.slice(0, keyBounds.length)
+  const tableKey = parts.slice(keyBounds.length)
   return { key, tableKey, table: shards?.names[tableIndex(shards, tableKey)] ?? table }
 }
 
@@ -150,8 +152,8 @@ async function requireDistinctIds(call: RoutedCall, insert: Insert): Promise<voi
     const id = `${table}.${columns}`
     if (!catalog.counters.has(id)) continue
     const at = insertedColumns(schema, insert).indexOf(schema.fold(String(columns)))
-    const problem =
-      usesCounter(call, insert.source, at) && (await findCounterProblem(router, catalog, id))
+    if (!usesCounter(call, insert.source, at)) continue
+    const problem = await findCounterProblem(router, catalog, id)
     if (problem)
       throw new InvalidArgumentError(`The INSERT gives no value for ${id}, and ${problem}.`)
   }
@@ -275,9 +277,9 @@ function selectedPart(
   const term = result.columns[at]
   if (term?.domain !== typeOfKind(kind))
     return output && storedPart(constantOf(output.expression, request.values, kind), kind)
-  const bound = prove(plan.schema, { parent: undefined, conditions: equality(term, term) }).boundOf(
-    term,
-  )
+  // A column that equals itself is not null, so the conditions of its own region hold.
+  const proof = prove(plan.schema, { parent: undefined, conditions: equality(term, term) })
+  const bound = proof.boundOf(term)
   const parts = partsOf(plan.schema, bound, request.values, kind)
   return parts?.length === 1 ? parts[0] : undefined
 }
@@ -337,7 +339,9 @@ async function evaluate(
   const declared = schema.catalog.tables.get(table)?.find((column) => column.name === name)?.type
   // Unlike an assignment, a cast cuts a long text, and on MySQL turns any text into a number.
   const text = schema.isPostgres ? 'text' : 'CHAR'
-  const type = kind === 'date' ? kind : (schema.isPostgres && kind !== 'text' && declared) || text
+  let type = text
+  if (kind === 'date') type = kind
+  else if (schema.isPostgres && kind !== 'text' && declared) type = declared
   const parts: KeyPart[] = []
   for (const page of pagesOf(cells, cellsPerQuery)) {
     const outputs = page.map((cell, at) => [

@@ -15,14 +15,22 @@ import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
 import type { Edit, UpdateOrDelete } from '../../sql/syntax/tree.ts'
-import { type BoundStatement, compose, type RoutedCall, separated, textRows } from '../call.ts'
+import { type BoundStatement, compose, type RoutedCall, textRows } from '../call.ts'
 import { columnsSql, type Naming, namingOf, replace, rewritten, tableEdits } from '../physical.ts'
 import { followsTable, type Plan, type TableUse } from '../plan.ts'
 import { amongSql } from '../schema.ts'
 import { type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'
-import { andWhere, confine, keysOrProbe, requireRepeatable, rowsOf, targetOf } from './find-keys.ts'
+import {
+  andWhere,
+  confine,
+  keysOrProbe,
+  orderOf,
+  requireRepeatable,
+  rowsOf,
+  targetOf,
+} from './find-keys.ts'
 import type { Check, Confinement, FencedRoute, KeyedRoute, SplitChangeRoute } from './routes.ts'
 
 export function routeChange(bound: BoundStatement, tree: UpdateOrDelete): FencedRoute {
@@ -139,6 +147,7 @@ function mustChooseRows(plan: Plan, tree: UpdateOrDelete, target: TableUse): boo
   const assigned = tree.assignments.flatMap(({ columns }) =>
     columns.map((column) => plan.terms.get(column)?.name),
   )
+  // The loop also visits the tables that it adds, so it follows chains of cascades.
   for (const name of changed) {
     for (const { parent, parentColumns, table } of plan.schema.catalog.foreignKeys) {
       const mayCascade =
@@ -194,15 +203,10 @@ async function chooseRows(
   const outputs = [shards.keys, ...primaryKey.map((name) => [name])].map(
     (names, at) => `${keyText(columnsSql(plan, reference, names, probe))} AS holdfast_${at}`,
   )
-  const order = separated(
-    tree.order.map((item) => [item, ` ${item.direction}`]),
-    ', ',
-  )
   const parts = [
     `SELECT ${outputs}`,
     ...rowsOf(tree),
-    order[0] ? ' ORDER BY ' : '',
-    ...order,
+    ...orderOf(tree),
     ...(tree.limit ? [' LIMIT ', tree.limit] : []),
   ]
   const edits = [
@@ -216,8 +220,11 @@ async function chooseRows(
       canonicalKey(tableKey?.split(keySeparator), access.router.tableKinds.get(table) ?? []),
     )
     const key = id.map((text, at) => (kinds[at] === 'integer' ? BigInt(text ?? 0) : (text ?? '')))
-    if (!chosen.get(index)?.push(key)) chosen.set(index, [key])
+    const ids = chosen.get(index) ?? []
+    ids.push(key)
+    chosen.set(index, ids)
   }
+  // A statement that matches nothing still gives the result its form.
   if (chosen.size === 0) chosen.set(0, [])
   return [...chosen].map(([index, ids]) => {
     const own = inTable(plan, target, naming, shards.names[index] ?? '')

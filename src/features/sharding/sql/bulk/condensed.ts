@@ -41,7 +41,8 @@ export function tokenizeCondensed(
   text: string,
   gaps: readonly Gap[],
 ): CondensedStatement[] {
-  let [passed, removed] = [0, 0]
+  let passed = 0
+  let removed = 0
   return tokenizeWithout(lexer, text, gaps).map((statement) => {
     const { offset: condensedOffset = 0 } = statement
     const offset = condensedOffset + removed

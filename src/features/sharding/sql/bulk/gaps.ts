@@ -105,7 +105,9 @@ class Outliner implements Outline {
   #readRows(from: number, tokensMax: number): number {
     const text = this.#text
     this.#shapes = []
-    let [keptEnd, previousEnd, lastEnd] = [from, from, from]
+    let keptEnd = from
+    let previousEnd = from
+    let lastEnd = from
     for (let start = this.#skipBlanks(from); this.tokenCount <= tokensMax; ) {
       const inside = cellsStart(text, start, this.#isPostgres)
       if (inside < 0) break
@@ -159,7 +161,8 @@ class Outliner implements Outline {
     const text = this.#text
     this.#hasNewShape = false
     const closers: string[] = []
-    let [shape, position] = ['', 0]
+    let shape = ''
+    let position = 0
     let startsValue = true
     for (let end = inside; ; ) {
       const start = skipSpaces(text, end)

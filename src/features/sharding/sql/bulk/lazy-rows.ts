@@ -65,7 +65,8 @@ class LazyRow implements Row {
 /** Also adds the parameters of the gap to those of the statement. */
 export function readGap(context: GapContext, { bounds, parameters }: Gap): List<Row> {
   for (let at = 0; at < parameters.length; at += 2) {
-    const [start, end] = [parameters[at] as number, parameters[at + 1] as number]
+    const start = parameters[at] as number
+    const end = parameters[at + 1] as number
     const index = context.isPostgres
       ? Number(context.text.slice(start + 1, end)) - 1
       : context.parameters.length

@@ -54,13 +54,15 @@ function quotedToken(text: string, start: number): Token {
   const value = new TextBuilder()
   let from = start + 1
   for (let index = from; index < text.length; index++) {
-    if (text[index] !== quote && (text[index] !== '\\' || type === 'quoted')) continue
+    const isEscape = text[index] === '\\' && type === 'string'
+    if (text[index] !== quote && !isEscape) continue
     value.add(text.slice(from, index))
     const next = text.charAt(index + 1)
     if (text[index] === quote && next !== quote)
       return { type, value: value.toString(), key: '', start, end: index + 1 }
     value.add(escapes[next] ?? next)
-    from = ++index + 1
+    index += 1
+    from = index + 1
   }
   throw notUnderstood(text, start)
 }
@@ -88,7 +90,8 @@ function tokenAt(text: string, start: number, previous: Token | undefined): Toke
 function scan(text: string): Token[] {
   const tokens: Token[] = []
   let parameters = 0
-  for (let offset = 0; offset < text.length; ) {
+  let offset = 0
+  while (offset < text.length) {
     const skipped = matchAt(blank, text, offset)
     if (skipped !== undefined) {
       if (/^\/\*M?!/.test(skipped))
@@ -114,7 +117,9 @@ const controlFlow = keywords('if loop while repeat for')
 /** Semicolons between BEGIN and END of a stored program do not end its definition. */
 const tokenize: Tokenize = (text) => {
   const tokens = scan(text)
-  let [first, object, depth] = [0, '', 0]
+  let first = 0
+  let object = ''
+  let depth = 0
   return splitStatements(text, tokens, ({ key }, index) => {
     if (object === '' && tokens[first]?.key === 'create' && objects.has(key)) object = key
     if (routines.has(object)) {

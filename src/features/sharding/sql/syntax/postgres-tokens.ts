@@ -23,12 +23,16 @@ async function loadLibrary(): Promise<Library> {
   }
 }
 
-const utf8Length = (point: number) =>
-  point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4
+function utf8Length(point: number): number {
+  if (point < 0x80) return 1
+  if (point < 0x800) return 2
+  return point < 0x10000 ? 3 : 4
+}
 
 /** Converts ascending byte offsets to string offsets, rounding down to a whole character. */
 export function stringOffsets(text: string): (byteOffset: number) => number {
-  let [offset, bytes] = [0, 0]
+  let offset = 0
+  let bytes = 0
   return (byteOffset) => {
     while (offset < text.length) {
       const length = utf8Length(text.codePointAt(offset) as number)
@@ -133,13 +137,17 @@ export async function loadPostgresLexer(): Promise<Lexer> {
     const tokens: Token[] = []
     const separator = /[,;)]/g
     let length = charactersPerScan
-    for (let from = 0; from < text.length; ) {
+    let from = 0
+    while (from < text.length) {
       separator.lastIndex = from + length
       const to = separator.test(text) ? separator.lastIndex : text.length
       const part = scanPart(text, from, to)
-      // It grows slowly, because most separators are outside of strings.
-      length = part ? charactersPerScan : Math.ceil(1.1 * (to - from))
-      if (part === undefined) continue
+      if (part === undefined) {
+        // It grows slowly, because most separators are outside of strings.
+        length = Math.ceil(1.1 * (to - from))
+        continue
+      }
+      length = charactersPerScan
       for (const token of part) tokens.push(token)
       from = to
     }

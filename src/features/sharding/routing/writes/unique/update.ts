@@ -1,9 +1,9 @@
 /**
  * Checks the unique values of an UPDATE. A query with its conditions and assignments gives each row before and after.
  */
+
 import type { ShardView } from '../../../map/router.ts'
 import { canonicalKey, keySeparator } from '../../../map/shard-key.ts'
-import { tableIndex } from '../../../map/table-shards.ts'
 import type { IndexInput } from '../../../query/unique-indexes.ts'
 import type { Item, UpdateOrDelete } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
@@ -12,9 +12,9 @@ import { compose, type Parts, type RoutedCall, type TextRow } from '../../call.t
 import { columnsSql, type Naming, tableEdits } from '../../physical.ts'
 import type { TableUse } from '../../plan.ts'
 import type { Schema } from '../../schema.ts'
-import { rowsOf, targetOf } from '../find-keys.ts'
+import { orderOf, rowsOf, targetOf } from '../find-keys.ts'
 import type { Place } from '../new-rows.ts'
-import { isDefault } from '../new-rows.ts'
+import { isDefault, placeOf } from '../new-rows.ts'
 import { type Change, duplicateError, findDuplicate } from './duplicates.ts'
 import { readChangedRows, rowsMaxSql } from './entries.ts'
 import { indexesToCheck } from './indexes.ts'
@@ -57,12 +57,9 @@ export function toChange(
   return [{ place, before: valuesBy(oldText), values: valuesBy(newText) }]
 }
 
-function placeOf({ router }: Schema, { table, shards }: TableUse, text: string): Place {
-  const kinds = [...router.kinds, ...(router.tableKinds.get(table) ?? [])]
-  const parts = canonicalKey(text.split(keySeparator), kinds)
-  const key = parts.slice(0, router.kinds.length)
-  const tableKey = parts.slice(router.kinds.length)
-  return { key, tableKey, table: shards?.names[tableIndex(shards, tableKey)] ?? table }
+function parsePlace({ router }: Schema, use: TableUse, text: string): Place {
+  const kinds = [...router.kinds, ...(router.tableKinds.get(use.table) ?? [])]
+  return placeOf(use, canonicalKey(text.split(keySeparator), kinds))
 }
 
 async function selectChanges(
@@ -77,11 +74,7 @@ async function selectChanges(
   const probe: Naming = { ...naming, probe: 'plain' }
   const named = (names: readonly string[]) => columnsSql(plan, use.reference, names, probe)
   const keys = named([...schema.shardKey(use.table), ...schema.tableKey(use.table)])
-  const order = tree.order.flatMap((item, at) => [
-    at ? ', ' : ' ORDER BY ',
-    item,
-    ` ${item.direction}`,
-  ])
+
   // Postgres takes the type of a parameter from its first use, and reads the WHERE of an UPDATE before its SET.
   const typing =
     schema.isPostgres && tree.where
@@ -96,7 +89,7 @@ async function selectChanges(
         `${view.shard.dialect.keyText(keys)} AS holdfast_place`,
         ...changeOutputs(schema, columns, (name) => String(named([name]))),
         ...rowsOf(tree),
-        ...order,
+        ...orderOf(tree),
         ' LIMIT ',
         tree.limit ?? rowsMaxSql,
       ],
@@ -104,7 +97,7 @@ async function selectChanges(
     )
   const rows = await readChangedRows(call, naming.keys ?? 'all', select)
   return rows.flatMap(([place, ...texts]) =>
-    toChange(schema, columns, placeOf(schema, use, place ?? ''), texts),
+    toChange(schema, columns, parsePlace(schema, use, place ?? ''), texts),
   )
 }
 

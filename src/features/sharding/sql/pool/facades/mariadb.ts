@@ -62,7 +62,8 @@ export function mariadbPool(pool: Pool): object {
     async getConnection() {
       const connection = await pool.acquire()
       const { release } = connection
-      const [on, off] = [connection.on.bind(connection), connection.off.bind(connection)]
+      const on = connection.on.bind(connection)
+      const off = connection.off.bind(connection)
       return { ...statements(connection), on, off, release, end: release }
     },
     end: () => new Promise((resolve) => pool.end(resolve)),
