@@ -68,6 +68,8 @@ export interface ShardAccess {
   readonly readKeys?: ReadShards
   /** As `readPrimary`, for what a unique index would check: any shard at any isolation level. */
   readonly readUnique?: ReadShards
+  /** Names tables that views or functions read for the statement, so that its reads see the transaction's broadcast. */
+  addHiddenTables?(tables: readonly string[]): void
   /** Locks the values in these databases, until the statement's transaction has ended. */
   lockValues?(scope: ReadScope, values: UniqueValues): Promise<void>
   /** Fences the keys, and runs the work once, with a target for each database. Its statements apply together or not at all. */

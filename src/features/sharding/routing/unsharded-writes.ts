@@ -3,32 +3,22 @@
  * if they would need the other databases.
  */
 
-import { readObjects } from '../check/catalog/catalog.ts'
-import { schemaGraph } from '../check/code/walk.ts'
 import { spreadTablesOf } from '../check/code-findings.ts'
-import type { Row } from '../database/dialects.ts'
 import type { QueryCatalog } from '../query/logical-catalog.ts'
+import type { Send } from '../sql/pool/types.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
 import type { RoutedCall } from './call.ts'
+import { readSchemaGraph } from './definitions/hidden-use.ts'
 
 const checkedTables = new WeakMap<QueryCatalog, Set<string>>()
 const checkedTablesMax = 1_000
 
-/** Reads through the caller's connection, because a small pool may have no other. Dynamic SQL is left to the guard. */
-async function findTableOfTriggers(
-  { access, plan: { schema } }: RoutedCall,
-  table: string,
-): Promise<string | undefined> {
-  const { set } = schema.router
+/** Dynamic SQL is left to the guard. */
+async function findTableOfTriggers(call: RoutedCall, table: string): Promise<string | undefined> {
   // One database has all rows. `check()` reports the trigger before a second is added.
-  if (set.shards.size === 1) return undefined
-  const steps = readObjects(set, schema.isPostgres ? 'postgres' : 'mysql')
-  let step = steps.next()
-  while (!step.done) {
-    const result = await access.unsharded({ text: step.value.text, values: [] }, false)
-    step = steps.next({ rows: access.client.rowsOf(result) as Row[], changed: 0 })
-  }
-  const { attached, reach, resolve } = schemaGraph(step.value, set)
+  if (call.plan.schema.router.set.shards.size === 1) return undefined
+  const send: Send = (request) => call.access.unsharded(request, false)
+  const { attached, reach, resolve } = await readSchemaGraph(call, send)
   const { label } = resolve([table])
   return attached
     .filter(([{ kind }, owner]) => owner.label === label && (kind === 'trigger' || kind === 'rule'))

@@ -28,12 +28,13 @@ function countRoundTrips({ real }: Pick<PoolFixture, 'real'>) {
 }
 
 export function broadcastPoolCases(fixture: PoolFixture): void {
-  const openSeats = () =>
+  const openSeats = (...schema: string[]) =>
     fixture.open({
       schema: [
         'CREATE TABLE plans (id int PRIMARY KEY, price int)',
         `CREATE TABLE seats (user_id int PRIMARY KEY, plan_id int,
           FOREIGN KEY (plan_id) REFERENCES plans (id) ON UPDATE CASCADE)`,
+        ...schema,
       ],
       shards: { tables: { seats: 'user_id' }, broadcast: ['plans'] },
     })
@@ -121,5 +122,28 @@ export function broadcastPoolCases(fixture: PoolFixture): void {
         /acrossShards: 'atomic'/,
       )
     })
+  })
+
+  it('SH-4: functions and views read broadcast tables beside sharded ones, with the changes of the transaction', async () => {
+    const sqlFunction = (name: string, query: string): string =>
+      fixture.engine === 'postgres'
+        ? `CREATE FUNCTION ${name}() RETURNS int LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN (${query}); END $$`
+        : `CREATE FUNCTION ${name}() RETURNS int READS SQL DATA RETURN (${query})`
+    const { same, refused, atomic } = await openSeats(
+      'CREATE VIEW priced AS SELECT user_id, price FROM seats JOIN plans ON id = plan_id',
+      sqlFunction('top_price', 'SELECT max(price) FROM plans'),
+      sqlFunction('double_price', 'SELECT 2 * top_price()'),
+      sqlFunction('noted_price', 'SELECT max(price) + (SELECT count(*) FROM notes) FROM plans'),
+    )
+    await same('INSERT INTO plans VALUES (1, 5)')
+    await same(seats, [], atomic)
+    const afterChange = (read: string) =>
+      same(script(['BEGIN', 'UPDATE plans SET price = price + 1', read, 'COMMIT']))
+    await afterChange('SELECT user_id, price FROM priced ORDER BY user_id')
+    await afterChange('SELECT user_id, double_price() AS price FROM seats ORDER BY user_id')
+    await same('SELECT top_price() + user_id AS total FROM seats WHERE user_id = 1')
+    await same('DELETE FROM seats WHERE user_id = 1 AND top_price() = 7')
+    await same('INSERT INTO plans VALUES (2, double_price())')
+    await refused('SELECT noted_price() FROM seats WHERE user_id = 1', /in only one database/)
   })
 }

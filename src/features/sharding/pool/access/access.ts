@@ -143,6 +143,7 @@ export class StatementAccess implements ShardAccess {
   readonly isAutocommit: boolean
   readonly session: SessionState
   readonly #facts: StatementFacts
+  #hiddenTables: readonly string[] = []
   #running: Promise<SqlResult> | undefined
   /** Outside a transaction, the one that a lock on unique values has begun. */
   #implicit: PoolTransaction | undefined
@@ -193,6 +194,10 @@ export class StatementAccess implements ShardAccess {
     }
     requireWritable(this.session.transaction)
     await lockValues(this.session.transaction, shards, values)
+  }
+
+  readonly addHiddenTables = (tables: readonly string[]): void => {
+    this.#hiddenTables = [...this.#hiddenTables, ...tables]
   }
 
   readonly read: ReadShards = (scope, work) => this.#reader('any server')(scope, work)
@@ -291,7 +296,7 @@ export class StatementAccess implements ShardAccess {
     const readOnce: ReadShards = (scope, work) =>
       inTransaction(this.session, async (transaction) => {
         if (transaction.progress.broadcast && scope !== 'any')
-          await shareForRead(transaction, this.#facts.tables)
+          await shareForRead(transaction, [...this.#facts.tables, ...this.#hiddenTables])
         const read =
           purpose === 'any server'
             ? readInTransaction(transaction, this.router)

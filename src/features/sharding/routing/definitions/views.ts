@@ -52,7 +52,8 @@ async function readView(
   }
   if (qualifier && !schema.catalog.schemas.has(qualifier.name)) return undefined
   const result = await send({ text: mysqlViewSql, values: [name.name, name.name] })
-  const [[, text, database] = [], ...rest] = textRows(access, result)
+  const [head = [], ...rest] = textRows(access, result)
+  const [, text, database] = head
   if (!text || !database) return undefined
   const columns = rest.map(([, column]) => column ?? '')
   const query = queryOf(text)
@@ -88,6 +89,7 @@ async function inline(call: RoutedCall, send: Send): Promise<RoutedCall | undefi
     plan = planOfText(plan.schema, text)
   }
   if (plan.unsharded || plan.sharded.length === 0) return undefined
+  call.access.addHiddenTables?.(plan.sources.map(({ table }) => table))
   const inlined = { ...call, plan, request: { ...request, text: plan.statement.text } }
   return obstacle ? { ...inlined, withViews: { plan: call.plan, request, obstacle } } : inlined
 }
