@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 perconaToolkit s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 perconaToolkit s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl consul eureka dubbo rocketmq, or all)" >&2
   exit 2
 }
 
@@ -36,9 +36,11 @@ packages_of() {
     memcached) echo memcached ;;
     nats) echo nats-server ;;
     kafka) echo default-jre-headless maven ;;
-    opensearch | opensearchSecurity | flink) echo default-jdk-headless maven ;;
+    opensearch | opensearchSecurity | flink | eureka | rocketmq) echo default-jdk-headless maven ;;
     redisson) echo redis-server default-jdk-headless maven ;;
     curator) echo zookeeper default-jdk-headless maven ;;
+    dubbo) echo default-jdk-headless maven protobuf-compiler libprotobuf-dev ;;
+    consul) echo consul ;;
     etcdctl) echo etcd-server etcd-client ;;
     kubernetes) echo etcd-server kubernetes-server ;;
     spark) echo default-jre-headless python3-venv ;;
@@ -104,6 +106,13 @@ install_kubernetes() {
   echo 'engines: installed Kubernetes'
 }
 
+install_consul() {
+  [ ! -x /usr/local/lib/consul/bin/consul ] || return 0
+  command -v micromamba >/dev/null || { echo 'Consul needs micromamba' >&2; exit 1; }
+  micromamba create -y -q -p /usr/local/lib/consul --override-channels -c conda-forge consul
+  echo 'engines: installed Consul'
+}
+
 install_redis8() {
   [ ! -x /usr/local/lib/redis-8/bin/redis-server ] || return 0
   command -v micromamba >/dev/null || { echo 'Redis 8 needs micromamba' >&2; exit 1; }
@@ -112,14 +121,14 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 perconaToolkit s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 perconaToolkit s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl consul eureka dubbo rocketmq
 
 missing=''
 needs_valkey=''
 as_jars=''
 for name in "$@"; do
   case "$name" in
-    kafka | opensearch | opensearchSecurity | zipkin | spark | flink | redisson | curator) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
+    kafka | opensearch | opensearchSecurity | zipkin | spark | flink | redisson | curator | eureka | dubbo | rocketmq) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
   esac
   packages=$(packages_of "$name") || usage
   for package in $packages; do
@@ -127,6 +136,7 @@ for name in "$@"; do
       redis-server=8) install_redis8; continue ;;
       rabbitmq-server=4) install_rabbitmq4; continue ;;
       kubernetes-server) install_kubernetes; continue ;;
+      consul) install_consul; continue ;;
       litestream) install_litestream; continue ;;
       etcd=3.6) install_etcd36; continue ;;
       postgresql=18) install_postgres18; continue ;;
@@ -228,6 +238,20 @@ fetch_redisson() {
 
 fetch_curator() {
   fetch_jars "$1" org.apache.curator:curator-recipes:5.9.0
+}
+
+# The servers of the manual's recipes. Their tests compile the programs that start them.
+fetch_eureka() {
+  fetch_jars "$1" org.springframework.cloud:spring-cloud-starter-netflix-eureka-server:4.3.0 org.slf4j:slf4j-api:2.0.17
+}
+
+fetch_dubbo() {
+  fetch_jars "$1" org.apache.dubbo:dubbo:3.3.6 com.google.protobuf:protobuf-java:3.25.5 \
+    com.google.protobuf:protobuf-java-util:3.25.5
+}
+
+fetch_rocketmq() {
+  fetch_jars "$1" org.apache.rocketmq:rocketmq-proxy:5.3.3 org.apache.rocketmq:rocketmq-namesrv:5.3.3
 }
 
 fetch_zipkin() {

@@ -32,6 +32,10 @@ const rarerEngines = {
   spark: ['features/batch/spark', 'features/batch/spark-map-reduce', 'features/batch/sql-engines'],
   flink: ['features/windows'],
   kubernetes: ['features/workloads/workload/kubernetes', 'docs/cluster-runbook'],
+  consul: ['features/services/discovery', 'docs/recipes'],
+  eureka: ['features/services/discovery', 'docs/recipes'],
+  dubbo: ['features/services/api-endpoints', 'docs/recipes'],
+  rocketmq: ['features/messaging/outbox', 'docs/recipes'],
 }
 
 /** Some suites need both. */

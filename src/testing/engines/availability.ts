@@ -49,6 +49,10 @@ export type EngineName =
   | 'redisson'
   | 'curator'
   | 'etcdctl'
+  | 'consul'
+  | 'eureka'
+  | 'dubbo'
+  | 'rocketmq'
 
 const programs: Readonly<Record<EngineName, Program>> = {
   redis: { file: 'redis-server', packages: ['redis-server', 'redis-sentinel'] },
@@ -178,6 +182,30 @@ const programs: Readonly<Record<EngineName, Program>> = {
     install: 'sudo scripts/install-engines.sh curator',
   },
   etcdctl: { file: 'etcdctl', packages: ['etcd-server', 'etcd-client'] },
+  consul: {
+    file: 'consul',
+    packages: ['consul'],
+    folders: () => ['/usr/local/lib/consul/bin'],
+    install: 'sudo scripts/install-engines.sh consul',
+  },
+  eureka: {
+    file: 'eureka-core.jar',
+    packages: ['default-jdk-headless', 'maven'],
+    folders: () => ['/usr/local/lib/eureka'],
+    install: 'sudo scripts/install-engines.sh eureka',
+  },
+  dubbo: {
+    file: 'dubbo.jar',
+    packages: ['default-jdk-headless', 'maven', 'protobuf-compiler', 'libprotobuf-dev'],
+    folders: () => ['/usr/local/lib/dubbo'],
+    install: 'sudo scripts/install-engines.sh dubbo',
+  },
+  rocketmq: {
+    file: 'rocketmq-proxy.jar',
+    packages: ['default-jdk-headless', 'maven'],
+    folders: () => ['/usr/local/lib/rocketmq'],
+    install: 'sudo scripts/install-engines.sh rocketmq',
+  },
   nats: { file: 'nats-server', packages: ['nats-server'], folders: () => ['/usr/sbin'] },
 }
 
