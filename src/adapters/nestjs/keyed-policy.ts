@@ -6,7 +6,7 @@ import { requireText } from '../../core/options/arguments.ts'
 import type { HoldfastNode, Part } from '../../core/ports/node.ts'
 import type { Rule } from '../../core/resilience/executor.ts'
 import type { ForeignPolicy } from '../../core/resilience/foreign-policy.ts'
-import { type Policy, policyPart, requireRules } from '../../core/resilience/policy.ts'
+import { type Policy, policyPart } from '../../core/resilience/policy.ts'
 import { createLifecycle } from '../../core/runtime/lifecycle/lifecycle.ts'
 
 interface KeyedPolicy {
@@ -25,7 +25,6 @@ export function keyedPolicy(
   name: string,
   rules: readonly (Rule | ForeignPolicy)[],
 ): KeyedPolicy {
-  requireRules(name, rules)
   return node.part('keyed policy', name, { rules }, (): KeyedPolicy & Part => {
     const subject = `the policy "${name}"`
     /** The least recently used comes first. */

@@ -40,7 +40,7 @@ import { load } from './packages.ts'
 import { schedulesModule } from './schedule-sets.ts'
 import { HOLDFAST_NODE, HOLDFAST_OPTIONS } from './tokens.ts'
 import { defineWorkers } from './workers.ts'
-import { connectProviders } from './wrapped-methods.ts'
+import { checkProviders, connectProviders } from './wrapped-methods.ts'
 
 export interface HoldfastModuleOptions<Data>
   extends StopOptions,
@@ -266,9 +266,9 @@ function createHooks(
   // A testing module may be used without `init()`, and the providers of factories do not exist yet.
   connectProviders(discovery, node)
   return {
-    onModuleInit: () => void connectProviders(discovery, node),
+    onModuleInit: () => connectProviders(discovery, node),
     async onApplicationBootstrap() {
-      for (const wrapper of connectProviders(discovery, node)) wrapper.check?.(node)
+      checkProviders(discovery, node)
       application = await defineWorkers(discovery, { features, drainMs, runsWorkers })
       if (options.autoStart !== false) await node.start()
     },

@@ -9,6 +9,7 @@ import {
 } from '../../core/errors/errors.ts'
 import { escapedError } from '../../core/errors/inner-outcome.ts'
 import {
+  requireBoolean,
   requireFunction,
   requireInteger,
   requireObject,
@@ -18,13 +19,13 @@ import { optionNames, requireKnownOptions } from '../../core/options/option-name
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import type { Rule } from '../../core/resilience/executor.ts'
 import type { ForeignPolicy } from '../../core/resilience/foreign-policy.ts'
-import { type Policy, policy } from '../../core/resilience/policy.ts'
+import { type Policy, policy, requireRules } from '../../core/resilience/policy.ts'
 import { trackCalls } from '../../core/runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../core/runtime/lifecycle/lifecycle.ts'
 import type { Codec } from '../../core/values/codec.ts'
 import { lossless } from '../../core/values/codecs/lossless.ts'
 import { type Cache, cache } from '../../features/caches/cache.ts'
-import { type CacheKey, toKeyText } from '../../features/caches/entries/keys.ts'
+import type { CacheKey } from '../../features/caches/entries/keys.ts'
 import {
   type CacheLoadOptions,
   type CacheOptions,
@@ -39,7 +40,9 @@ import { load } from './packages.ts'
 import {
   type AsyncMethod,
   type AsyncMethodDecorator,
+  type DecoratedMethod,
   type MethodCall,
+  type Wrapper,
   wrapMethod,
 } from './wrapped-methods.ts'
 
@@ -60,6 +63,11 @@ export interface CachedOptions<Provider = never, Method extends AsyncMethod = As
   readonly key: OfCall<Provider, Method, CacheKey>
   /** Returns up to 100 tags of the entry, for `@CacheEvict`. */
   readonly tags?: OfCall<Provider, Method, readonly string[]>
+  /**
+   * Lets several methods, or several classes that inherit one, use this name. Their keys must not collide.
+   * @defaultValue false
+   */
+  readonly shared?: boolean
 }
 
 /** At least one option is required. */
@@ -102,6 +110,14 @@ export interface GuardedOptions<Provider = never, Method extends AsyncMethod = A
   ) => Awaited<ReturnType<Method>> | ReturnType<Method>
 }
 
+interface Loader {
+  readonly type: { readonly name: string }
+  readonly method: string | symbol
+}
+
+/** For each node, the method that fills each cache. */
+const loaders = new WeakMap<HoldfastNode, Map<string, Loader>>()
+
 const evictNames = optionNames<CacheEvictOptions>(
   { key: true, tags: true, all: true },
   { allEntries: 'all' },
@@ -130,7 +146,8 @@ export function Cached<Provider, Method extends AsyncMethod>(
   options: NoInfer<CachedOptions<Provider, Method>>,
 ): AsyncMethodDecorator<Provider, Method> {
   const decorator = requireArguments('Cached', name, options, ['key', 'freshMs'])
-  const { key: keyOf, tags, ...cacheOptions } = options
+  const { key: keyOf, tags, shared = false, ...cacheOptions } = options
+  requireBoolean(`shared of ${decorator}`, shared)
   for (const option of ['load', 'loadAll', 'save', 'saveEveryMs']) {
     if (!(option in options)) continue
     throw new InvalidArgumentError(`${decorator} has no option "${option}"; it loads by the method`)
@@ -139,10 +156,10 @@ export function Cached<Provider, Method extends AsyncMethod>(
   async function read(results: Cache<unknown, never>, call: MethodCall): Promise<unknown> {
     const key = call.key(keyOf)
     let hasReturned = false
-    async function loadByMethod(_: string, { addTags }: CacheLoadOptions): Promise<unknown> {
+    async function loadByMethod(_: string, loading: CacheLoadOptions): Promise<unknown> {
       call.requireSameKey(keyOf, key)
-      if (tags !== undefined) addTags(call.apply(tags) as string[])
-      const result = await call.proceed()
+      loading.addTags(call.list('tag', tags))
+      const result = await call.proceed(loading)
       // During a refresh, the caller is free to change what it has passed.
       if (hasReturned) call.requireSameKey(keyOf, key)
       return result
@@ -153,14 +170,53 @@ export function Cached<Provider, Method extends AsyncMethod>(
     return result
   }
 
+  /** Two methods would get each other's results for equal keys. */
+  function requireOnlyLoader(node: HoldfastNode, provider: object, method: string | symbol): void {
+    if (shared) return
+    const byName = loaders.get(node) ?? new Map<string, Loader>()
+    const first = byName.get(name) ?? { type: provider.constructor, method }
+    loaders.set(node, byName.set(name, first))
+    if (first.type === provider.constructor && first.method === method) return
+    throw new ConfigurationError(
+      `${decorator} is on ${first.type.name}.${String(first.method)} and ${provider.constructor.name}.${String(method)}; give each its own name, or keys that cannot collide and shared: true`,
+    )
+  }
+
   return wrapMethod(decorator, {
+    checkMethod: requireCacheable,
+    checkProvider: requireOnlyLoader,
     define(node) {
       const codec = options.codec ?? (options.schema === undefined ? withoutInstances : undefined)
       const settings = { outbox: false, ...cacheOptions, ...(codec && { codec }), load: noLoad }
       const results = cache<unknown>(node, name, settings)
-      return (call) => read(results, call)
+      return (call) => {
+        requireOnlyLoader(node, call.provider, call.decoration.name)
+        return read(results, call)
+      }
     },
   })
+}
+
+function requireCacheable(
+  { subject, prototype, name }: DecoratedMethod,
+  below: readonly Wrapper[],
+): void {
+  if (below.some(({ hasFallback }) => hasFallback))
+    throw new ConfigurationError(`${subject} would store the fallback; put @Guarded above it`)
+  // NestJS lists the parameters of a route as `KIND:INDEX`, and `@Res()` is of kind 1.
+  const parameters = Reflect.getMetadata('__routeArguments__', prototype.constructor, name) ?? {}
+  if (!Object.keys(parameters).some((parameter) => parameter.startsWith('1:'))) return
+  throw new ConfigurationError(
+    `${subject} would skip what the method does with @Res(); cache a method that it calls`,
+  )
+}
+
+/** For what must follow the end of the method. */
+function requireWholeMethod({ subject }: DecoratedMethod, below: readonly Wrapper[]): void {
+  if (!below.some(({ abandonsMethod }) => abandonsMethod)) return
+  throw new ConfigurationError(
+    `${subject} would end while the method still runs, after a timeout or hedge; put @Guarded above it`,
+  )
 }
 
 /** Every `get` brings its own. */
@@ -191,12 +247,8 @@ export function CacheEvict<Provider, Method extends AsyncMethod>(
   }
 
   async function runAndEvict(entries: Cache<unknown, undefined>, call: MethodCall) {
-    const textsOf = (option: string, listOf: typeof key): string[] => {
-      const values = listOf === undefined ? [] : [call.apply(listOf) as CacheKey].flat()
-      return values.map((value) => toKeyText(`${option} of ${call.subject}`, value))
-    }
-    const keys = textsOf('key', key)
-    const tagNames = textsOf('tag', tags)
+    const keys = call.list('key', key)
+    const tagNames = call.list('tag', tags)
     const [method] = await Promise.allSettled([call.proceed()])
     const removals = await Promise.allSettled([
       ...keys.map((one) => entries.delete(one)),
@@ -206,12 +258,13 @@ export function CacheEvict<Provider, Method extends AsyncMethod>(
     if (method.status === 'rejected') throw escapedError(method.reason)
     const failed = removals.find((removal) => removal.status === 'rejected')
     if (failed === undefined) return method.value
-    const message = `${call.subject} has run its method, but ${errorMessage(failed.reason)}`
+    const message = `${call.decoration.subject} has run its method, but ${errorMessage(failed.reason)}`
     throw new OutcomeUnknownError(message, { cause: failed.reason, details: { saved: true } })
   }
 
   return wrapMethod(decorator, {
-    check: findCache,
+    checkMethod: requireWholeMethod,
+    checkProvider: findCache,
     define(node) {
       // A shutdown must not come between the change and the removal.
       const { calls, stopping } = node.part('cache eviction', name, {}, () => {
@@ -235,9 +288,10 @@ export function Locked<Provider, Method extends AsyncMethod>(
   const decorator = requireArguments('Locked', name, options, ['key'])
   const { key: keyOf, waitMs, ...lockOptions } = options
   if (waitMs !== undefined) requireInteger(`waitMs of ${decorator}`, waitMs, 0, 86_400_000)
-  const wait = waitMs === undefined ? undefined : { waitMs }
+  const wait = waitMs === undefined ? {} : { waitMs }
 
   return wrapMethod(decorator, {
+    checkMethod: requireWholeMethod,
     define(node) {
       const locks = lock(node, name, lockOptions)
       return (call) => {
@@ -246,7 +300,7 @@ export function Locked<Provider, Method extends AsyncMethod>(
           call.requireSameKey(keyOf, key)
           return call.proceed()
         }
-        return locks.run(key, work, wait)
+        return locks.run(key, work, { ...wait, signal: call.caller?.signal })
       }
     },
   })
@@ -263,15 +317,23 @@ export function Guarded<Provider, Method extends AsyncMethod>(
   const decorator = requireArguments('Guarded', name, options, ['rules'])
   requireKnownOptions(decorator, options, guardedNames)
   const { rules, key, fallback } = options
+  requireRules(name, rules)
 
   async function run(guard: Policy, call: MethodCall): Promise<unknown> {
     const runOptions = fallback && { fallback: (error: unknown) => call.apply(fallback, error) }
-    const result = await guard.run(() => call.proceed().catch(toRejection), runOptions)
+    const result = await guard.run(
+      (attempt) => call.proceed(attempt).catch(toRejection),
+      runOptions,
+    )
     if (result instanceof Rejection) throw result.error
     return result
   }
 
   return wrapMethod(decorator, {
+    abandonsMethod: rules.some(
+      (one) => 'execute' in one || ['timeout', 'hedge'].includes(one.rule),
+    ),
+    hasFallback: fallback !== undefined,
     define(node) {
       if (key === undefined) {
         const guard = policy(node, name, rules)

@@ -1,11 +1,11 @@
 /** `@Cached`, `@CacheEvict`, `@Locked` and `@Guarded` on the providers of NestJS applications, on test nodes. */
 import 'reflect-metadata'
-import { ForbiddenException, Inject, Injectable, Scope, SetMetadata } from '@nestjs/common'
+import { ForbiddenException, Inject, Injectable, Res, Scope, SetMetadata } from '@nestjs/common'
 import { ContextIdFactory, REQUEST } from '@nestjs/core'
 import { Test } from '@nestjs/testing'
 import { cache, lru } from 'holdfast/data'
 import { Cached, CacheEvict, Guarded, HoldfastModule, Locked } from 'holdfast/nestjs'
-import { bulkhead, circuitBreaker, retry } from 'holdfast/resilience'
+import { bulkhead, circuitBreaker, retry, timeout } from 'holdfast/resilience'
 import { testNode } from 'holdfast/testing'
 import { of } from 'rxjs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
@@ -171,6 +171,35 @@ describe('@Cached', () => {
     expect((await other.service.run(1)).user).toBeInstanceOf(User)
   })
 
+  it('refuses a second method or class for its name, unless that is shared', async () => {
+    const subclasses = (options) => {
+      const base = providerOf([Cached('rows', { freshMs, ...options })], function () {
+        return this.constructor.name
+      })
+      return [class Users extends base {}, class Products extends base {}]
+    }
+    const inherited = await compile(...subclasses({ key }))
+    await expect(inherited.app.init()).rejects.toThrow('is on Users.run and Products.run')
+    await inherited.node.stop()
+    const second = await compile(Catalog, providerOf([Cached('prices', { key, freshMs })], key))
+    await expect(second.app.init()).rejects.toThrow('is on Catalog.find and Service.run')
+    await second.node.stop()
+
+    const types = subclasses({
+      shared: true,
+      key(id) {
+        return `${this.constructor.name}/${id}`
+      },
+    })
+    const { app } = await start(...types)
+    for (const type of types) expect(await app.get(type).run(1)).toBe(type.name)
+  })
+
+  it('refuses a handler that responds by itself', () => {
+    const decorators = [Cached('pages', { key, freshMs }), (type, name) => Res()(type, name, 1)]
+    expect(() => providerOf(decorators, key)).toThrow('@Res()')
+  })
+
   it('passes an error on, and does not cache it', async () => {
     const error = new ForbiddenException()
     const work = vi.fn().mockRejectedValueOnce(error).mockResolvedValue('page')
@@ -276,6 +305,33 @@ describe('@Guarded', () => {
   })
 })
 
+describe('a timeout', () => {
+  const timed = Guarded('stock', { rules: [timeout({ timeoutMs: 1_000 })], fallback: () => 'late' })
+
+  it('must not be below a lock, an eviction or a cache that would store its fallback', () => {
+    const others = [Locked('a', { key }), CacheEvict('a', { key }), Cached('a', { key, freshMs })]
+    for (const above of others)
+      expect(() => providerOf([above, timed], key)).toThrow('put @Guarded above it')
+  })
+
+  it('ends the wait for a lock, while the method keeps it and evicts at its end', async () => {
+    const { open, opened } = gate()
+    const work = vi.fn(() => opened)
+    const type = providerOf([timed, CacheEvict('prices', { key }), Locked('stock', { key })], work)
+    const { app, node } = await start(type, Catalog)
+    const calls = Promise.all([1, 2, 3].map(() => app.get(type).run('soap')))
+    await node.advance(2_000)
+    expect(await calls).toEqual(['late', 'late', 'late'])
+    const catalog = app.get(Catalog)
+    await catalog.find('soap')
+    catalog.prices.soap = 9
+    open()
+    await node.advance(2_000)
+    expect(work).toHaveBeenCalledTimes(1)
+    expect(await catalog.find('soap')).toBe(9)
+  })
+})
+
 describe.each([
   ['@Cached', (options) => Cached('prices', { freshMs, ...options })],
   ['@CacheEvict', (options) => CacheEvict('plain', options)],
@@ -295,7 +351,7 @@ describe.each([
     const work = vi.fn((id) => (id === 'stream' ? of(1) : id))
     const type = providerOf([decorator({ key })], work)
     const service = (await start(type, plain)).app.get(type)
-    for (const invalid of [{ id: 1 }, undefined, 1.5]) {
+    for (const invalid of [{ id: 1 }, undefined, 1.5, `user/${{ id: 1 }}`]) {
       await expect(service.run(invalid)).rejects.toMatchObject({
         outcome: 'invalid',
         message: expect.stringMatching(`^key of ${kind}.* of Service.run is `),
@@ -317,12 +373,12 @@ it('finds the node of its own application, for every kind of provider', async ()
   class Outlet extends Catalog {}
   class Transient extends Catalog {}
   Injectable({ scope: Scope.TRANSIENT })(Transient)
-  const made = { provide: 'made', useFactory: async () => new Catalog() }
-  const one = await start(Outlet, Transient, made)
+  const one = await start(Outlet, { provide: 'made', useFactory: async () => new Outlet() })
+  const transient = await start(Transient)
   const other = await start(Outlet)
   other.app.get(Outlet).prices.soap = 9
-  for (const token of [Outlet, Transient, 'made'])
-    expect(await (await one.app.resolve(token)).find('soap')).toBe(1)
+  for (const token of [Outlet, 'made']) expect(await one.app.get(token).find('soap')).toBe(1)
+  expect(await (await transient.app.resolve(Transient)).find('soap')).toBe(1)
   expect(await other.app.get(Outlet).find('soap')).toBe(9)
   await expect(new Catalog().find('soap')).rejects.toThrow('of Catalog.find has no node')
   const withoutModule = Test.createTestingModule({ providers: [Catalog] }).compile()
