@@ -263,7 +263,13 @@ export function CacheEvict<Provider, Method extends AsyncMethod>(
   }
 
   return wrapMethod(decorator, {
-    checkMethod: requireWholeMethod,
+    checkMethod(method, below) {
+      requireWholeMethod(method, below)
+      if (!below.some(({ isLock }) => isLock)) return
+      throw new ConfigurationError(
+        `${method.subject} would let the lock's next holder read the old entry; put @Locked above it`,
+      )
+    },
     checkProvider: findCache,
     define(node) {
       // A shutdown must not come between the change and the removal.
@@ -291,6 +297,7 @@ export function Locked<Provider, Method extends AsyncMethod>(
   const wait = waitMs === undefined ? {} : { waitMs }
 
   return wrapMethod(decorator, {
+    isLock: true,
     checkMethod: requireWholeMethod,
     define(node) {
       const locks = lock(node, name, lockOptions)
@@ -300,7 +307,7 @@ export function Locked<Provider, Method extends AsyncMethod>(
           call.requireSameKey(keyOf, key)
           return call.proceed()
         }
-        return locks.run(key, work, { ...wait, signal: call.caller?.signal })
+        return locks.run(key, work, call.caller ? { ...wait, signal: call.caller.signal } : wait)
       }
     },
   })

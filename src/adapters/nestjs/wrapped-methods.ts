@@ -21,6 +21,7 @@ export type AsyncMethodDecorator<Provider, Method> = (
 export interface Wrapper {
   /** Its call can end while the method still runs. */
   readonly abandonsMethod?: boolean
+  readonly isLock?: boolean
   /** Its result need not come from the method. */
   readonly hasFallback?: boolean
   /** Defines the feature, once for each node. @returns what runs in place of the method. */

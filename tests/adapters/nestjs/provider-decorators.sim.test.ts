@@ -233,6 +233,11 @@ describe('@CacheEvict', () => {
     expect(await catalog.find('soap')).toBe(7)
   })
 
+  it('must be inside a lock, whose next holder may read the cache', () => {
+    const decorators = [CacheEvict('prices', { key }), Locked('prices', { key })]
+    expect(() => providerOf(decorators, key)).toThrow('put @Locked above it')
+  })
+
   it('needs a cache, which may be a plain one or that of a mocked class', async () => {
     const type = providerOf([CacheEvict('prices', { key })], () => {})
     const lonely = await compile(type)
@@ -317,7 +322,7 @@ describe('a timeout', () => {
   it('ends the wait for a lock, while the method keeps it and evicts at its end', async () => {
     const { open, opened } = gate()
     const work = vi.fn(() => opened)
-    const type = providerOf([timed, CacheEvict('prices', { key }), Locked('stock', { key })], work)
+    const type = providerOf([timed, Locked('stock', { key }), CacheEvict('prices', { key })], work)
     const { app, node } = await start(type, Catalog)
     const calls = Promise.all([1, 2, 3].map(() => app.get(type).run('soap')))
     await node.advance(2_000)

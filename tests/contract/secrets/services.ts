@@ -153,8 +153,8 @@ export const serviceCases: Record<string, SecretsCase> = {
     const key = ({ id }) => id
     const decorators = [
       Cached('cards', { key, freshMs: 60_000 }),
-      CacheEvict('cards', { key }),
       Locked('cards', { key }),
+      CacheEvict('cards', { key }),
       Guarded('cards', { key, rules: [retry({ attemptsMax: 2, idempotent: true })] }),
     ]
     const cards = provider({ node }, decorators, ({ id }) => (id === 'bad' ? fail() : data))

@@ -44,12 +44,12 @@ class Stock {
     return { tenant: this.request.headers.tenant, count: counts.get(this.path(sku)) ?? 0 }
   }
 
+  @Locked('stock', { key: (sku) => sku })
   @CacheEvict('stock', {
     key(sku) {
       return this.path(sku)
     },
   })
-  @Locked('stock', { key: (sku) => sku })
   async add(sku: string, quantity: number) {
     const before = counts.get(this.path(sku)) ?? 0
     await setTimeout(5)
