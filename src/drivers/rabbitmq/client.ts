@@ -73,7 +73,7 @@ export interface AmqpConnection extends Emitter {
  */
 export type ConnectAmqp = (heartbeat: number) => Promise<AmqpConnection>
 
-export const responseTimeoutMs = 30_000
+const responseTimeoutMs = 30_000
 
 /** Calls need a timeout, because a queue without a quorum never responds although the connection stays alive. */
 export function withTimeout<Value>(

@@ -22,7 +22,7 @@ const retainMs = 60_000
 /** How long a free lock is reserved for the first waiter. */
 export const turnMs = 1_000
 /** The most entries in one wait queue. Each process needs one. */
-export const waitersMax = 1_000
+const waitersMax = 1_000
 
 /**
  * The clock, tokens and wait queue of the lease in the variable `key`, for both exclusive and shared leases.

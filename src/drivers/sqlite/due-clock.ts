@@ -32,7 +32,7 @@ export function clockNow(wall: string, monotonic: string, boot: string): string 
 }
 
 /** The SQL assignments that store the current time in the row. */
-export function clockAdvance(wall: string, monotonic: string, boot: string): string {
+function clockAdvance(wall: string, monotonic: string, boot: string): string {
   return `clock_ms = ${clockNow(wall, monotonic, boot)},
     clock_monotonic_ms = CASE WHEN clock_boot = ${boot}
       THEN max(${monotonic}, clock_monotonic_ms) ELSE ${monotonic} END,

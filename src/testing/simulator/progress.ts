@@ -28,7 +28,7 @@ export interface FinishedRun {
 /** The minimum number of events in a run without clients or final checks. */
 const eventsMin = 10_000
 /** The minimum number of faults that must hit a target. */
-export const strikesMin = 3
+const strikesMin = 3
 
 export function createProgress(): Progress {
   const strikes = new Map<FaultKind, number>()

@@ -15,7 +15,7 @@ import { type KeyspaceFactory, type LoadedState, snapshotLoader } from './snapsh
 import type { MachineState, PendingRestore } from './state.ts'
 
 /** More than a cluster gives out between a backup and its loss. */
-export const counterJump: bigint = 2n ** 40n
+const counterJump: bigint = 2n ** 40n
 
 type RestoreCall = (
   state: MachineState,

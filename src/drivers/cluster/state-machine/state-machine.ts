@@ -74,13 +74,13 @@ export interface WakeListener {
   missed(): void
 }
 
-export const sessionLimits = {
+const sessionLimits = {
   sessionsMax: 10_000,
   ttlMs: 600_000,
   idleMinMs: 120_000,
   openMax: 1_024,
 } as const
-export const namespacesMax: number = 1_000
+const namespacesMax: number = 1_000
 const endpointsMax = 1_000
 export const numbersPerMs = 1_024
 /** The year 2248: until then numbers are exact as doubles. */

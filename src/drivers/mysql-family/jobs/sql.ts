@@ -10,7 +10,7 @@ export const isRetained: string = `(state <> 'ended' or due > ${nowMs})`
 export const idText: string = varchar(200)
 
 /** An expression on a row of `holdfast_job`. It is null if `due` is exact. */
-export const leaseExpiry =
+const leaseExpiry =
   '(select expires from holdfast_job_lease where job_scope = scope and job_id = id and job_lease = lease)'
 export const exactDue: string = `if(state = 'running', coalesce(${leaseExpiry}, due), due)`
 

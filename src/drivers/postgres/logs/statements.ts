@@ -7,10 +7,10 @@ import { withIdCheck } from '../server/row-ids.ts'
 export const memberSuffix = '+'
 
 /** Adds a bigint to a transaction id, which has no arithmetic of its own. */
-export const shiftXid = (xid: string, offset: string): string =>
+const shiftXid = (xid: string, offset: string): string =>
   `((${xid})::text::bigint + ${offset})::text::xid8`
 /** Entries below this transaction id are either committed or never will be. */
-export const horizon = (offset: string): string =>
+const horizon = (offset: string): string =>
   shiftXid('pg_snapshot_xmin(pg_current_snapshot())', offset)
 
 export const channelPrefix = 'holdfast_log_'

@@ -6,7 +6,7 @@ import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import type { PostgresStatements } from '../client.ts'
 
 /** The second part is always true. Only a query that repeats it can use this index, so no other plan changes. */
-export const isArrival = "state = 'r' and since > '-infinity'"
+const isArrival = "state = 'r' and since > '-infinity'"
 
 const index = 'holdfast_queue_arrived'
 /** Must agree with `009-queue-arrivals.sql`. */

@@ -120,7 +120,7 @@ export function placementFindings(
   return [{ ...base, ...findings[state] }]
 }
 
-export const moveCommand = (namespace: string, keyPrefix: string): string =>
+const moveCommand = (namespace: string, keyPrefix: string): string =>
   `npx holdfast migrate 'URL?keyPrefix=${encodeURIComponent(keyPrefix)}' --namespace ${namespace}`
 
 /**

@@ -9,7 +9,7 @@ import {
 
 const summedColumns = ['started', 'completed', 'failed', 'cancelled', 'failed_attempts', 'wait_sum']
 /** Must agree with the released SQL of Postgres, MariaDB, MySQL and SQLite. */
-export const countColumns: readonly string[] = [...summedColumns, 'wait_max']
+const countColumns: readonly string[] = [...summedColumns, 'wait_max']
 /** Every column except `namespace`. */
 export const bucketColumns: readonly string[] = ['width', 'start_ms', 'name', ...countColumns]
 

@@ -37,7 +37,7 @@ export const statesByMove: Readonly<Record<JobMove['to'], readonly JobState[]>> 
 }
 
 /** The states in which a write is possible. */
-export const allowedStates = ({ move, evenIfEnded }: JobWrite): readonly JobState[] =>
+const allowedStates = ({ move, evenIfEnded }: JobWrite): readonly JobState[] =>
   move === undefined ? (evenIfEnded ? anyState : unfinished) : statesByMove[move.to]
 
 const stateLists = new Map(

@@ -55,7 +55,7 @@ export const pageCountMax = 1_000
 export const pageSizeMax = 4_000_000
 
 /** The states of Postgres and MariaDB. What is in flight, `f`, becomes ready. */
-export const stateLetters: Readonly<Record<MessageItem['state'], string>> = {
+const stateLetters: Readonly<Record<MessageItem['state'], string>> = {
   ready: 'r',
   delayed: 'l',
   blocked: 'b',

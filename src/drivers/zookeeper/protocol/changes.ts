@@ -27,7 +27,7 @@ export interface Changes {
 const openAcl: Acl = [{ permissions: permissions.all, scheme: 'world', id: 'anyone' }]
 const creatorAcl: Acl = [{ permissions: permissions.all, scheme: 'auth', id: '' }]
 
-export const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'))
+const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'))
 export const belowChroot = (chroot: string, path: string): string =>
   chroot !== '' && path === '/' ? chroot : chroot + path
 

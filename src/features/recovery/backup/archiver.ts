@@ -30,6 +30,8 @@ import { formatTime } from './recovery-plan.ts'
 import type { Step } from './status.ts'
 
 const retry = { baseMs: 1_000, capMs: 3_600_000 }
+/** Without a generation nothing is backed up, so that is tried again soon. */
+const unprotectedRetryMs = 30_000
 
 /** A check is three requests, so it runs once for a dozen uploads of the log. */
 const checkEveryMs = (logEveryMs: number): number =>
@@ -224,8 +226,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
       if (isVerified && !isDamaged) damagedInRow = 0
       failures = isVerified && isPruned ? 0 : failures + 1
       const retryMs = failures > 0 ? exponentialMs(retry, failures) : everyMs
-      // Without a generation nothing is backed up, so that is tried again soon.
-      const withoutBaseMs = current && !isDamaged ? everyMs : 30_000
+      const withoutBaseMs = current && !isDamaged ? everyMs : unprotectedRetryMs
       const limitMs = hasBase ? dueInMs() : withoutBaseMs
       await maintenance.wait({ timeoutMs: Math.max(0, Math.min(retryMs, limitMs)), signal })
     }

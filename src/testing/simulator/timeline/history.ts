@@ -49,7 +49,7 @@ export interface History<Input = unknown, Output = unknown> {
 }
 
 /** Bounds the memory that a history uses. */
-export const operationsMax = 1_000_000
+const operationsMax = 1_000_000
 
 export interface RecordedHistory extends History {
   /** Highlights conflicting operations in the timeline, by their indexes in `operations()`. */

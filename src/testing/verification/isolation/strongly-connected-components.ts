@@ -90,7 +90,7 @@ export function findComponents(graph: Graph, walk: Walk, budget: Budget): Compon
 }
 
 /** The state that an edge leads to, or -1 if it may not be walked. */
-export function stateAfter(graph: Graph, walk: Walk, state: number, edge: number): number {
+function stateAfter(graph: Graph, walk: Walk, state: number, edge: number): number {
   const kind = graph.kinds[edge] ?? 0
   const target = graph.targets[edge] ?? 0
   if (walk.rwAdjacent) return kind === through || (kind & walk.mask) !== 0 ? target : -1
