@@ -223,8 +223,8 @@ const postgres = [
     'postgres-renewals-wait-in-the-pool',
     'postgresBusyPool',
     'src/drivers/postgres/connection/dispatcher.ts',
-    'lanes: isUrgent ? this.#urgentLanes : this.#normalLanes',
-    'lanes: this.#pool ? [{ ...this.#pool, hasCapacity: () => true }] : this.#urgentLanes',
+    'lanes: isUrgent ? this.#lanes.urgent : this.#lanes.normal',
+    'lanes: this.#lanes.pool ? [{ ...this.#lanes.pool, hasCapacity: () => true }] : this.#lanes.urgent',
     'a busy pool takes locks away',
   ),
 ]

@@ -11,7 +11,8 @@ import type { Timers } from '../../core/runtime/clock.ts'
 import { postgresMigrationLock } from '../../core/runtime/migrations/sql-statements.ts'
 import { inSchema } from '../../core/runtime/text/sql-schema-names.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
-import { type BorrowedConnection, Dispatcher } from './connection/dispatcher.ts'
+import { Dispatcher } from './connection/dispatcher.ts'
+import type { BorrowedConnection } from './connection/lanes.ts'
 import { createSessionSource, type SessionSource } from './connection/sessions.ts'
 import {
   createStatementBuilder,

@@ -3,7 +3,7 @@
  * autovacuum analyzes the table, which can be minutes after a burst. A new plan uses the table's actual size.
  */
 import type { Timers } from '../../../core/runtime/clock.ts'
-import type { BorrowedConnection } from './dispatcher.ts'
+import type { BorrowedConnection } from './lanes.ts'
 import { withLockTimeout } from './local-settings.ts'
 
 export interface TableGrowthOptions {

@@ -11,7 +11,7 @@ import {
 } from '../../shared/connection/move-guard.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { PostgresConnection } from '../client.ts'
-import type { BorrowedConnection } from '../connection/dispatcher.ts'
+import type { BorrowedConnection } from '../connection/lanes.ts'
 import { digest, withLiterals } from '../connection/statements.ts'
 import type { ServerFacts } from './preflight.ts'
 import { readStoredState, type StoredState } from './stored-state.ts'
