@@ -97,7 +97,7 @@ async function scrapedSections() {
   const ofProcess = read('src/core/observability/metrics/process-metrics.ts').matchAll(
     /name: '(\w+)',\s+type: '(\w+)',\s+help: '(.*)'/g,
   )
-  const ofMember = read('src/drivers/cluster/monitor/monitor.ts').matchAll(
+  const ofMember = read('src/drivers/cluster/monitor/member-metrics.ts').matchAll(
     /(?:\[|gauge\()\s*'(\w+)',\s+'([^']+)'/g,
   )
   return {
