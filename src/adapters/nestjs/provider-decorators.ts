@@ -113,6 +113,8 @@ export interface GuardedOptions<Provider = never, Method extends AsyncMethod = A
 interface Loader {
   readonly type: { readonly name: string }
   readonly method: string | symbol
+  /** Known from the start of the application on. Two tokens of one class are likely to differ in their settings. */
+  token?: unknown
 }
 
 /** For each node, the method that fills each cache. */
@@ -171,14 +173,22 @@ export function Cached<Provider, Method extends AsyncMethod>(
   }
 
   /** Two methods would get each other's results for equal keys. */
-  function requireOnlyLoader(node: HoldfastNode, provider: object, method: string | symbol): void {
+  function requireOnlyLoader(
+    node: HoldfastNode,
+    provider: object,
+    method: string | symbol,
+    token?: unknown,
+  ): void {
     if (shared) return
     const byName = loaders.get(node) ?? new Map<string, Loader>()
-    const first = byName.get(name) ?? { type: provider.constructor, method }
+    const first: Loader = byName.get(name) ?? { type: provider.constructor, method }
     loaders.set(node, byName.set(name, first))
-    if (first.type === provider.constructor && first.method === method) return
+    first.token ??= token
+    const isSameProvider =
+      first.type === provider.constructor && (token ?? first.token) === first.token
+    if (isSameProvider && first.method === method) return
     throw new ConfigurationError(
-      `${decorator} is on ${first.type.name}.${String(first.method)} and ${provider.constructor.name}.${String(method)}; give each its own name, or keys that cannot collide and shared: true`,
+      `${decorator} is on two methods or providers, ${first.type.name}.${String(first.method)} and ${provider.constructor.name}.${String(method)}; give each its own name, or keys that cannot collide and shared: true`,
     )
   }
 

@@ -29,7 +29,7 @@ export interface Wrapper {
   /** Runs when it is put on a method. @param below the wrappers that it encloses. */
   checkMethod?(method: DecoratedMethod, below: readonly Wrapper[]): void
   /** Runs for each provider at the start of the application, after every `onModuleInit`. */
-  checkProvider?(node: HoldfastNode, provider: object, name: string | symbol): void
+  checkProvider?(node: HoldfastNode, provider: object, name: string | symbol, token: unknown): void
 }
 
 export interface DecoratedMethod {
@@ -189,10 +189,11 @@ export function connectProviders(discovery: DiscoveryService, node: HoldfastNode
 }
 
 export function checkProviders(discovery: DiscoveryService, node: HoldfastNode): void {
-  for (const { instance } of providersOf(discovery)) {
+  for (const { instance, token, isAlias } of providersOf(discovery)) {
+    if (isAlias) continue
     for (const { checkProvider, prototype, name } of decorationsOf(instance)) {
       const isOverridden = instance[name] !== Reflect.get(prototype, name)
-      if (!isOverridden) checkProvider?.(node, instance, name)
+      if (!isOverridden) checkProvider?.(node, instance, name, token)
     }
   }
 }

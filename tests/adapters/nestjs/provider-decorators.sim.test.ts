@@ -179,11 +179,15 @@ describe('@Cached', () => {
       return [class Users extends base {}, class Products extends base {}]
     }
     const inherited = await compile(...subclasses({ key }))
-    await expect(inherited.app.init()).rejects.toThrow('is on Users.run and Products.run')
+    await expect(inherited.app.init()).rejects.toThrow('Users.run and Products.run')
     await inherited.node.stop()
     const second = await compile(Catalog, providerOf([Cached('prices', { key, freshMs })], key))
-    await expect(second.app.init()).rejects.toThrow('is on Catalog.find and Service.run')
+    await expect(second.app.init()).rejects.toThrow('Catalog.find and Service.run')
     await second.node.stop()
+    const made = await compile(Catalog, { provide: 'outlet', useFactory: () => new Catalog() })
+    await expect(made.app.init()).rejects.toThrow('is on two methods or providers')
+    await made.node.stop()
+    await start(Catalog, { provide: 'alias', useExisting: Catalog })
 
     const types = subclasses({
       shared: true,
@@ -378,11 +382,11 @@ it('finds the node of its own application, for every kind of provider', async ()
   class Outlet extends Catalog {}
   class Transient extends Catalog {}
   Injectable({ scope: Scope.TRANSIENT })(Transient)
-  const one = await start(Outlet, { provide: 'made', useFactory: async () => new Outlet() })
+  const one = await start({ provide: 'made', useFactory: async () => new Outlet() })
   const transient = await start(Transient)
   const other = await start(Outlet)
   other.app.get(Outlet).prices.soap = 9
-  for (const token of [Outlet, 'made']) expect(await one.app.get(token).find('soap')).toBe(1)
+  expect(await one.app.get('made').find('soap')).toBe(1)
   expect(await (await transient.app.resolve(Transient)).find('soap')).toBe(1)
   expect(await other.app.get(Outlet).find('soap')).toBe(9)
   await expect(new Catalog().find('soap')).rejects.toThrow('of Catalog.find has no node')
