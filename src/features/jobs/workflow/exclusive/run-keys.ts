@@ -10,7 +10,6 @@ import { inBatches } from '../children/child-client.ts'
 import type { Call } from '../replay/call.ts'
 import { cleanupPrefix } from '../replay/entries.ts'
 import type { Replay } from '../replay/replay.ts'
-import type { Activities } from '../worker/activities.ts'
 import type { Journal } from '../worker/journal.ts'
 import { type RunContext, retryWhileLeased } from '../worker/run-context.ts'
 import { startArbiter } from './arbiter.ts'
@@ -24,7 +23,8 @@ import type { Ticket, Tickets } from './tickets.ts'
  */
 const repeatMs = { from: 60_000, until: 86_400_000 } as const
 
-type Busy = Activities['busy']
+/** The calls that the worker is executing. */
+type Busy = ReadonlyMap<Call, unknown>
 
 export class RunKeys {
   readonly #replay: Replay
