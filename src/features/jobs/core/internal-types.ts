@@ -14,7 +14,7 @@ import type {
 } from '../../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode, Waiting } from '../../../core/ports/node.ts'
 import type { PendingWrites } from '../../../core/primitives/calls/pending-writes.ts'
-import type { Limit } from '../../../core/resilience/limiter/limits.ts'
+import type { Limit, LimiterInternals } from '../../../core/resilience/limiter/limits.ts'
 import type { Rate } from '../../../core/resilience/limiter/rate.ts'
 import type { Subscribers } from '../../../core/runtime/notifier.ts'
 import type { HistoryRecorder } from './history/recorder.ts'
@@ -199,6 +199,10 @@ export interface Claim {
    * @param requeue moves it behind the other jobs of its group and priority.
    */
   release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult>
+  /** Gives back a part of a quota. It returns `undefined` if the attempt has not taken that quota. */
+  readonly refundQuota?:
+    | ((limiter: LimiterInternals, key: string, cost: number) => Promise<void> | undefined)
+    | undefined
   /** Lowers `job.attempt` by one. The caller writes the new count. */
   refundAttempt(): void
   /** Releases the job without counting an attempt, or a start against a rate limit. */

@@ -4,13 +4,15 @@
  */
 import { errorFields, errorMessage, errorText } from '../../../core/errors/describe-error.ts'
 import {
+  InvalidArgumentError,
   isHoldfastError,
   type Outcome,
   outcomeOf,
   SchemaMismatchError,
 } from '../../../core/errors/errors.ts'
 import { redact } from '../../../core/errors/redact.ts'
-import { requireInteger } from '../../../core/options/arguments.ts'
+import { requireInteger, shownValue } from '../../../core/options/arguments.ts'
+import { internalsByLimiter } from '../../../core/resilience/limiter/limits.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
 import type { JobTags } from '../core/types.ts'
@@ -115,6 +117,23 @@ export class AttemptContext implements JobContext {
       return this.#write({
         entries: [this.#client.values.encodeEntry(this.id, 'a log line', entry)],
       })
+    }
+  }
+
+  get refund(): JobContext['refund'] {
+    return (limiter, key, options) => {
+      const subject = `refund() of ${this.#client.subject}`
+      const cost = options?.cost
+      if (!Number.isFinite(cost))
+        throw new InvalidArgumentError(
+          `cost of ${subject} is ${shownValue(cost)}; expected a number`,
+        )
+      const internals = internalsByLimiter.get(limiter)
+      const refunding = internals && this.#claim.refundQuota?.(internals, key, cost)
+      if (refunding !== undefined) return refunding
+      throw new InvalidArgumentError(
+        `${subject} names no quota of this job; expected a limiter and key that quotas returned`,
+      )
     }
   }
 

@@ -33,7 +33,7 @@ const graceMs = 1_000
 const limits = { delayMaxMs: durationMaxMs, progressLengthMax }
 
 /** The data of a context. Its type requires every member that `JobContext` gains. */
-type ContextFields = Omit<JobContext, 'signal' | 'progress' | 'log' | 'runLater'>
+type ContextFields = Omit<JobContext, 'signal' | 'progress' | 'log' | 'refund' | 'runLater'>
 
 function pickContextFields(context: JobContext): ContextFields {
   const { id, group, tags, attempt, attemptsMax, createdAtMs, dueAtMs, lastProgress } = context

@@ -4,7 +4,7 @@
 import type { Refusal } from '../../../core/errors/errors.ts'
 import type { Waiting } from '../../../core/ports/node.ts'
 import type { Backoff } from '../../../core/resilience/backoff.ts'
-import type { LimitEntry } from '../../../core/resilience/limiter/types.ts'
+import type { LimitEntry, Limiter } from '../../../core/resilience/limiter/types.ts'
 import type { Schema, Versioned } from '../../../core/values/schema.ts'
 import type { HistoryOptions, HistoryPoint } from '../core/history/types.ts'
 import type { Beginning } from '../core/producer.ts'
@@ -157,6 +157,11 @@ export interface JobContext {
   progress(value: unknown): Promise<void>
   /** Adds a line to the job's log, for `find`. A job keeps its first 999 lines, of 2_000 characters each. It need not be awaited. */
   log(line: string): Promise<void>
+  /**
+   * Gives back `cost` of one of this attempt's `quotas`, but no more than it has taken. It does nothing once the window that
+   * paid has ended. It is not available in threads, and need not be awaited.
+   */
+  refund(limiter: Limiter, key: string, options: { readonly cost: number }): Promise<void>
   /** Return this to run the job again after `delayMs`, without spending an attempt. */
   runLater(delayMs: number): RunLater
 }

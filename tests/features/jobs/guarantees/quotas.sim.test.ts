@@ -505,3 +505,25 @@ describe('a dynamic rule', () => {
     expect(await completedAfter({ 'groups.count': 10, 'groups.everyMs': 1_000 })).toBe(10)
   })
 })
+
+describe('refund of the context', () => {
+  for (const rate of [fixedWindow, slidingWindow])
+    test(`credits only the ${rate.name} that paid, and no more than it paid`, async (fixture) => {
+      const { node } = fixture
+      const { timers, clock } = node.runtime
+      const api = limit(node, rate({ count: 10, everyMs: hourMs }))
+      const left = async () => (await api.take('key', { cost: 0 })).remaining
+      const jobs = job(node, 'call', { quotas: () => [[api, 'key', { cost: 4 }]] })
+      jobs.consume(async (isLate, { refund }) => {
+        expect(() => refund(api, 'other', { cost: 1 })).toThrow('names no quota of this job')
+        if (isLate) await sleep(timers, hourMs - (clock.wallMs() % hourMs) + 10)
+        await api.take('key', { cost: isLate ? 1 : 2 })
+        const before = await left()
+        for (const cost of [3, 3, -1]) await refund(api, 'key', { cost })
+        return (await left()) - before
+      })
+      await node.start()
+      expect(await jobs.run(false)).toMatchObject({ result: 4 })
+      expect(await jobs.run(true)).toMatchObject({ result: 0 })
+    })
+})

@@ -62,17 +62,23 @@ export class QuotaAdmission implements GroupOwner {
   }
 
   /** Gives back the quotas of a job that was admitted, and then did not start. */
-  refund({ limits = [], countedAtMs }: Turn): void {
-    if (countedAtMs === undefined) return
-    const nowMs = this.runtime.clock.wallMs()
-    for (const limit of limits) {
-      const { algorithm, everyMs } = limit.request
-      // A refund in a later window would let that window exceed its count.
-      const isLaterWindow = Math.floor(nowMs / everyMs) !== Math.floor(countedAtMs / everyMs)
-      if (algorithm !== 'bucket' && isLaterWindow) continue
-      limit.limiter.rates.refund(limit.request).catch((error: unknown) => {
-        if (!(error instanceof ClosedError)) this.onFailure(limit, error)
-      })
+  refundAll(turn: Turn): void {
+    for (const limit of turn.limits ?? []) void this.#refund(turn, limit)
+  }
+
+  /** Lets the attempt of a turn give back a part of a quota, but in all no more than it has taken. */
+  refunderOf(turn: Turn): NonNullable<Claim['refundQuota']> {
+    let leftByKey: Map<string, number> | undefined
+    return (limiter, key, cost) => {
+      const storedKey = limiter.toRequest(key, 0, undefined).key
+      const limit = turn.limits?.find(({ request }) => request.key === storedKey)
+      if (limit === undefined) return undefined
+      leftByKey ??= new Map()
+      const left = leftByKey.get(storedKey) ?? limit.request.cost
+      const unused = Math.min(Math.floor(cost), left)
+      if (unused <= 0) return Promise.resolve()
+      leftByKey.set(storedKey, left - unused)
+      return this.#refund(turn, { limiter, request: { ...limit.request, cost: unused } })
     }
   }
 
@@ -149,6 +155,21 @@ export class QuotaAdmission implements GroupOwner {
     for (const queue of this.#limited) queue.reset()
     this.#limited.clear()
     this.#toVisit.clear()
+  }
+
+  /** Never rejects. A refund that fails only leaves the quota underused. */
+  async #refund({ countedAtMs }: Turn, limit: Limit): Promise<void> {
+    if (countedAtMs === undefined) return
+    const { algorithm, everyMs } = limit.request
+    // A refund in a later window would let that window exceed its count.
+    const nowMs = this.runtime.clock.wallMs()
+    const isLaterWindow = Math.floor(nowMs / everyMs) !== Math.floor(countedAtMs / everyMs)
+    if (algorithm !== 'bucket' && isLaterWindow) return
+    try {
+      await limit.limiter.rates.refund(limit.request)
+    } catch (error) {
+      if (!(error instanceof ClosedError)) this.onFailure(limit, error)
+    }
   }
 
   #isReportDue(subject: string): boolean {

@@ -172,7 +172,10 @@ export class JobExecutor {
         isolation = undefined
       }
       if (isolation !== undefined) {
-        if (start.turn !== undefined) this.#client.internals.poller.publish(leased.job)
+        if (start.turn !== undefined) {
+          this.#client.internals.poller.publish(leased.job)
+          leased.refundQuota = this.#context.quotas?.refunderOf(start.turn)
+        }
         await this.#options.work(leased, start.failure)
       }
     } catch (error) {
@@ -183,7 +186,7 @@ export class JobExecutor {
       }
     }
     isolation?.end()
-    if (isolation === undefined && start.turn) this.#context.quotas?.refund(start.turn)
+    if (isolation === undefined && start.turn) this.#context.quotas?.refundAll(start.turn)
     this.#working.delete(leased)
     if (leased.hasLeaseEnded) this.#freeSlotAndPermit(leased)
     else release(leased, delayMs, leased.job.attempt - (isolation === undefined ? 1 : 0))

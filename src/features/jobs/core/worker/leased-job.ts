@@ -59,6 +59,7 @@ export class LeasedJob implements Claim {
   isDraining = false
   journalLength: number
   hasLeaseEnded = false
+  refundQuota: Claim['refundQuota']
   /** This write is resent unchanged until the store responds. Its receipt makes that idempotent. */
   #inFlight: { readonly write: JobWrite; readonly parts: readonly PendingWrite[] } | undefined
   #pending: PendingWrite[] = []
