@@ -19,7 +19,10 @@ export interface MysqlServerOptions {
 
 const smallRedoLog = '--innodb-redo-log-capacity=8M'
 
-/** Threads that spin or hand over the log suit many cores and a disk that syncs. Without those they add a quarter to the processor time. */
+/**
+ * Threads that spin or hand over the log suit many cores and a disk. With data in memory they only add a quarter to the processor
+ * time. Other servers keep MySQL's defaults, so that measurements are those of a usual server.
+ */
 const withoutSpinning = { 'innodb-log-writer-threads': 'OFF', 'innodb-sync-spin-loops': '0' }
 
 /** With `skip-name-resolve`, `root@localhost` does not match a TCP connection. */
@@ -36,7 +39,7 @@ export async function mysqlServer(options: MysqlServerOptions = {}): Promise<Eng
   const file = enginePath(engine)
   const port = await freePort()
   const folder = await mysqlData(engine, file)
-  const syncs = options.settings?.['innodb-flush-method'] !== undefined
+  const isInMemory = folder.startsWith('/dev/shm/')
   const settings = {
     datadir: folder,
     port: String(port),
@@ -53,7 +56,7 @@ export async function mysqlServer(options: MysqlServerOptions = {}): Promise<Eng
     'innodb-flush-log-at-trx-commit': '2',
     'sync-binlog': '0',
     'innodb-flush-method': 'nosync',
-    ...(!syncs && withoutSpinning),
+    ...(isInMemory && withoutSpinning),
     ...options.settings,
   }
   const args = Object.entries(settings).map(([name, value]) => `--${name}=${value}`)
