@@ -72,57 +72,102 @@ function trackForeignPromises(turn: Turn): void {
   turn.stopTracking = v8.promiseHooks?.onSettled((promise) => foreign.add(promise)) as () => void
 }
 
-function intercept(): () => void {
-  const { emit } = emitter
-  /** With --unhandled-rejections=strict, a rejection comes first as an exception, without its promise. */
-  let strictArgs: unknown[] | undefined
+/**
+ * Decides which events of `process` belong to the current turn. Each method returns what `emit` would: whether the event was
+ * handled. An unhandled exception ends the process.
+ *
+ * One rejection can cause two events, whose order depends on `--unhandled-rejections`:
+ *
+ * | mode | first | then |
+ * | --- | --- | --- |
+ * | `throw`, the default | `unhandledRejection` | `uncaughtException`, if nothing has handled the first |
+ * | `strict` | `uncaughtException`, without the promise | `unhandledRejection` |
+ * | the others | `unhandledRejection` | nothing |
+ *
+ * Only the promise shows whose rejection it is. So an exception that comes first is held back until the second event.
+ */
+class TurnEvents {
+  readonly #emit: Emit
+  /** In strict mode, the arguments of the exception that is held back. */
+  #heldBack: unknown[] | undefined
+  /** In the default mode, the application has left its own rejection unhandled, so the exception that follows is its own too. */
+  #isEscalating = false
 
-  function takeRejection({ listener, foreign }: Turn, reason: unknown, promise: object): boolean {
-    const exception = strictArgs
-    strictArgs = undefined
-    if (foreign?.has(promise)) {
-      if (exception && !emit.call(process, 'uncaughtException', ...exception)) throw exception[0]
-      return false
-    }
+  constructor(emit: Emit) {
+    this.#emit = emit
+  }
+
+  onRejection({ listener, foreign }: Turn, args: unknown[]): boolean {
+    const [reason] = args
+    const promise: object = Object(args[1])
+    const exception = this.#heldBack
+    this.#heldBack = undefined
+    if (foreign?.has(promise)) return this.#passRejection(args, exception)
+
+    this.#isEscalating = false
     owners.set(promise, listener)
     if (isDeno) onHandled(promise, () => listener.onRejectionHandled(promise))
     listener.onUnhandledRejection(promise, reason)
     return true
   }
 
-  /** A rejection that no listener has handled is raised as an exception. */
-  let isEscalating = false
-
-  function guarded(this: unknown, event: string | symbol, ...args: unknown[]): boolean {
-    const turn = turns.at(-1)
-    const pass = (): boolean => emit.call(this, event, ...args)
-    if (turn === undefined) return pass()
-    if (event === 'unhandledRejection') {
-      const isStrict = strictArgs !== undefined
-      const isHandled = takeRejection(turn, args[0], Object(args[1])) || pass()
-      isEscalating = !isHandled && !isStrict
-      return isHandled
+  onException({ listener }: Turn, args: unknown[]): boolean {
+    const [error, origin] = args
+    if (origin === 'unhandledRejection') {
+      if (this.#isEscalating) return this.#pass('uncaughtException', args)
+      this.#heldBack = args
+      return true
     }
-    if (event === 'rejectionHandled') return notifyHandled(...args) || pass()
-    if (event !== 'uncaughtException') return pass()
-    if (args[1] === 'unhandledRejection') {
-      if (isEscalating) return pass()
-      strictArgs = args
-    } else if (turn.listener.isShared) return pass()
-    else turn.listener.onUncaughtException(args[0])
+    // In a shared turn, any callback of the application may have thrown it.
+    if (listener.isShared) return this.#pass('uncaughtException', args)
+    listener.onUncaughtException(error)
     return true
   }
 
-  emitter.emit = guarded
-  if (isDeno) {
-    process.on('unhandledRejection', throwIfAlone)
-    // Deno reports this after the turn.
-    process.off('rejectionHandled', notifyHandled).on('rejectionHandled', notifyHandled)
+  /** Gives the application both events of its own rejection, in their order. */
+  #passRejection(args: unknown[], exception: unknown[] | undefined): boolean {
+    if (exception !== undefined) {
+      const isCaught = this.#pass('uncaughtException', exception)
+      // Node was told that it is handled, so it must be raised again to end the process.
+      if (!isCaught) throw exception[0]
+    }
+    const isHandled = this.#pass('unhandledRejection', args)
+    this.#isEscalating = !isHandled && exception === undefined
+    return isHandled
   }
+
+  #pass(event: string, args: unknown[]): boolean {
+    return this.#emit.call(process, event, ...args)
+  }
+}
+
+/** Wraps `process.emit`. @returns a function that restores it, unless another wrapper has been put on top. */
+function intercept(): () => void {
+  const { emit } = emitter
+  const events = new TurnEvents(emit)
+
+  function guarded(this: unknown, event: string | symbol, ...args: unknown[]): boolean {
+    const turn = turns.at(-1)
+    if (turn === undefined) return emit.call(this, event, ...args)
+    if (event === 'unhandledRejection') return events.onRejection(turn, args)
+    if (event === 'uncaughtException') return events.onException(turn, args)
+    const isOurs = event === 'rejectionHandled' && notifyHandled(...args)
+    return isOurs || emit.call(this, event, ...args)
+  }
+
+  emitter.emit = guarded
+  const stopListening = isDeno ? listenInDeno() : undefined
   return () => {
     if (emitter.emit === guarded) emitter.emit = emit
-    if (isDeno) process.off('unhandledRejection', throwIfAlone)
+    stopListening?.()
   }
+}
+
+function listenInDeno(): () => void {
+  process.on('unhandledRejection', throwIfAlone)
+  // Deno reports this after the turn, so that listener stays.
+  process.off('rejectionHandled', notifyHandled).on('rejectionHandled', notifyHandled)
+  return () => void process.off('unhandledRejection', throwIfAlone)
 }
 
 /** Deno passes the reason before the promise. */
