@@ -83,7 +83,7 @@ export function domainOf({ type, collation }: QueryColumn, isKey: boolean): stri
   return kind !== undefined && isExact ? kind : `${kind ?? type} ${collation}`
 }
 
-/** Means the same under every `sql_mode` and `standard_conforming_strings`, and has no `?`. */
+/** Means the same under every `sql_mode` and `standard_conforming_strings`. On MySQL it has no `?`, which mysql2 would replace. */
 export function literalSql({ isPostgres }: Schema, value: string | bigint): string {
   if (typeof value === 'bigint') return String(value)
   if (/^[\w./@-]*$/.test(value)) return `'${value}'`
