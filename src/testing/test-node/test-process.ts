@@ -10,6 +10,8 @@ import type { HoldfastNode, Part } from '../../core/ports/node.ts'
 import { nodeRuntime } from '../../core/runtime/nodejs/node-runtime.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { Workflow } from '../../features/jobs/workflow/types.ts'
+import type { HostPart } from '../../features/transactions/host/node-part.ts'
+import type { Waitable } from '../../features/transactions/host/run-methods.ts'
 import { holdfast } from '../../node/holdfast.ts'
 import { type CallContext, isThenable, pace, trackCall, trackCalls } from './call-tracking.ts'
 import { memoryDrivers } from './memory-store.ts'
@@ -288,7 +290,8 @@ function trackNode(
           const feature = make()
           const { start: open } = feature
           if (kind === 'branch' && open) feature.start = () => pacer.inRealTime(open)
-          if (kind === 'sagas') trackSagas(context, feature)
+          if (kind === 'sagas' || kind === 'coordinator')
+            trackHost(context, feature as Part as TransactionPart)
           else trackPart(`${kind} "${name}"`, feature)
           if (kind === 'workflow version') trackWorkflow(context, feature, workflows)
           return feature
@@ -310,22 +313,29 @@ function trackWorkflow(
   trackCalls(context, `workflow "${made.name}"`, made)
 }
 
-/** A saga is not a `Part`. Its `run` and `wait` both call `wait` on the engine that all sagas share. */
-function trackSagas(context: CallContext, part: object): void {
-  type Engine = { wait(name: string, ...rest: unknown[]): unknown }
-  const sagas = part as { engine(): Promise<Engine> }
-  const { engine } = sagas
-  let tracked: Engine | undefined
-  const getEngine = async (): Promise<Engine> => {
-    const opened = await context.scopes.run(nodeScope, engine)
-    if (opened === tracked) return opened
-    tracked = opened
-    const wait = opened.wait.bind(opened)
-    opened.wait = (name, ...rest) =>
-      trackCall(context, `saga "${name}"`, 'wait', [], () => wait(name, ...rest))
-    return opened
+type TransactionPart = HostPart<never, Waitable<unknown>>
+
+/** A saga or a commit is not a `Part`. Its `run` and `wait` both wait on the host that all of its family share. */
+function trackHost(context: CallContext, part: TransactionPart): void {
+  const { open, activate } = part
+  let tracked: Waitable<unknown> | undefined
+  async function openTracked(): Promise<Waitable<unknown>> {
+    const host = await context.scopes.run(nodeScope, open)
+    if (host === tracked) return host
+    tracked = host
+    for (const method of ['waitForEnd', 'waitForDecision'] as const) {
+      const wait = host[method].bind(host)
+      host[method] = (name, id, signal) =>
+        trackCall(context, `transaction "${name}"`, 'wait', [], () =>
+          wait(name, id, signal),
+        ) as Promise<unknown>
+    }
+    return host
   }
-  sagas.engine = getEngine
+  Object.assign(part, {
+    open: openTracked,
+    activate: (name: string) => context.scopes.run(nodeScope, () => activate(name)),
+  })
 }
 
 function createControls(

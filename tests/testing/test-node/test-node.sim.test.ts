@@ -4,7 +4,7 @@ import { election, lock } from '../../../src/api/coordination.ts'
 import { aggregate, cache } from '../../../src/api/data.ts'
 import { job, schedules, workflow } from '../../../src/api/jobs.ts'
 import { queue, topic } from '../../../src/api/messaging.ts'
-import { saga } from '../../../src/api/transactions.ts'
+import { saga, tcc } from '../../../src/api/transactions.ts'
 import { createPollBatcher } from '../../../src/core/primitives/calls/shared-polls.ts'
 import { lazyModule } from '../../../src/core/runtime/lazy-module.ts'
 import { sleep } from '../../../src/core/runtime/sleep.ts'
@@ -219,6 +219,21 @@ it('runs sagas, locks and caches', async () => {
   expect([await prices.get('soap'), await prices.get('soap')]).toEqual([1, 1])
   await node.advance(day)
   expect(await prices.get('soap')).toBe(2)
+})
+
+it('moves time while a TCC retries its confirmation', async () => {
+  const { node } = setUp()
+  let confirms = 0
+  const booking = tcc(node, 'booking').step('seat', {
+    try() {},
+    confirm() {
+      if (++confirms < 3) throw new Error('not yet')
+    },
+    cancel() {},
+  })
+  await node.start()
+  expect(await booking.run({})).toMatchObject({ status: 'committed' })
+  expect(confirms).toBe(3)
 })
 
 it('fails a wait that can never end', async () => {

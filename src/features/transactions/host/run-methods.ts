@@ -36,7 +36,7 @@ export interface BeginRequest {
   readonly isAwaited: boolean
 }
 
-interface Waitable<Result> {
+export interface Waitable<Result> {
   waitForEnd(name: string, id: string, signal: AbortSignal | undefined): Promise<Result>
   waitForDecision(name: string, id: string, signal: AbortSignal | undefined): Promise<Result>
 }
