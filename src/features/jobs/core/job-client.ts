@@ -108,7 +108,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
       (result.state === 'delayed' && (to === 'reschedule' || to === 'delete'))
     localNotifications.notify(isQueued ? 'ready' : 'interrupted')
     if (change.move?.to === 'end') onEnded(change.id, change.move)
-    poller.pollSoon()
+    poller.onWritten(change.id)
     return result
   }
 

@@ -56,6 +56,17 @@ export function createStatusPoller(
     for (const listener of [...listeners]) if (byId.get(id)?.has(listener)) listener.onSnapshot(job)
   }
 
+  /**
+   * A job that queues for a worker of this process needs no read, because that worker will publish it. Otherwise each end
+   * would cause a read of the whole queue. Another process may still take it, so the pause only grows with its wait.
+   */
+  function postponeRead(listeners: Iterable<StatusListener>, nowMs: number): void {
+    for (const listener of listeners) {
+      listener.waitingSinceMs ??= nowMs
+      listener.readFromMs = nowMs + Math.min(pollMaxMs, nowMs - listener.waitingSinceMs)
+    }
+  }
+
   async function readAll(store: JobStore): Promise<void> {
     const nowMs = clock.monotonicMs()
     dueAtMs = Number.POSITIVE_INFINITY
@@ -79,8 +90,12 @@ export function createStatusPoller(
         wasEndedHere = false
       const jobsById = new Map(jobs.map((job) => [job.id, job]))
       waitingId ??= ids.find((id) => jobsById.get(id)?.status === 'waiting')
-      for (const [id, stored] of page)
-        if (!leaseCounts.has(id) && !published.has(id)) deliver(id, jobsById.get(id), stored)
+      for (const [id, stored] of page) {
+        if (leaseCounts.has(id) || published.has(id)) continue
+        const job = jobsById.get(id)
+        if (wasEndedHere && job?.status === 'waiting') postponeRead(stored, nowMs)
+        deliver(id, job, stored)
+      }
     }
     return missingWorker.afterPoll(store, waitingId)
   }
@@ -136,6 +151,11 @@ export function createStatusPoller(
       return readMs !== undefined && readMs > clock.monotonicMs() ? readMs : undefined
     },
     pollSoon: wake.notify,
+    onWritten(id) {
+      firstReads.delete(id)
+      for (const listener of byId.get(id) ?? []) listener.readFromMs = undefined
+      wake.notify()
+    },
     markLeased(id) {
       firstReads.delete(id)
       leaseCounts.set(id, (leaseCounts.get(id) ?? 0) + 1)

@@ -14,6 +14,8 @@ export interface StatusListener {
   input?: string
   /** The job is not read before this monotonic time. */
   readFromMs?: number | undefined
+  /** When a read first found the job waiting for a worker. */
+  waitingSinceMs?: number
   /** Receives `undefined` if the job does not exist. It must not throw. */
   onSnapshot(job: JobSnapshot | undefined): void
 }
@@ -26,6 +28,8 @@ export interface StatusPoller {
   /** If a worker of this process will probably take a job that was just added, the time until which it needs no read. */
   firstReadMs(id: string): number | undefined
   pollSoon(): void
+  /** Call this when this process has changed a job without its lease. */
+  onWritten(id: string): void
   /**
    * Suspends polling for a job that a local worker has leased, because that worker publishes its changes.
    * @returns a function that resumes polling.
