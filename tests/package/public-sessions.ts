@@ -9,7 +9,7 @@ import * as fastify from '../../src/api/fastify.ts'
 import * as hono from '../../src/api/hono.ts'
 import { queue } from '../../src/api/messaging.ts'
 import * as nestjs from '../../src/api/nestjs.ts'
-import { limiter, tokenBucket } from '../../src/api/resilience.ts'
+import { limiter, timeout, tokenBucket } from '../../src/api/resilience.ts'
 import * as stores from '../../src/api/stores.ts'
 import { idempotency } from '../../src/api/transactions.ts'
 import type { HoldfastNode } from '../../src/core/ports/node.ts'
@@ -77,6 +77,16 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     Limited: row(nestjs.Limited, () => limited.map(wrongOnly)),
     'nestjs.clientAddress': row(nestjs.clientAddress, () => [only(request), hops]),
     Idempotent: row(nestjs.Idempotent, () => idempotent.map(wrongOnly)),
+    // The cache checks its own options when the application starts.
+    Cached: row(nestjs.Cached, () => [
+      wrongOnly(text()),
+      notYet(options({ key: only(work), freshMs: any(1_000) })),
+    ]),
+    CacheEvict: row(nestjs.CacheEvict, () => [text(), options({ key: only(work) })].map(wrongOnly)),
+    Locked: row(nestjs.Locked, () => [text(), options({ key: only(work) })].map(wrongOnly)),
+    Guarded: row(nestjs.Guarded, () =>
+      [text(), options({ rules: only([timeout({ timeoutMs: 1_000 })]) })].map(wrongOnly),
+    ),
     RequestValue: row(nestjs.RequestValue, () => [only('signal')]),
     RunOnce: row(nestjs.RunOnce, () => [text(), options({})]),
     InjectQueue: row(nestjs.InjectQueue, () => [wrongOnly(text())]),

@@ -293,10 +293,12 @@ export interface Flow<Signals = AnySignals, Requests = AnySignals, Input = unkno
    * @param work part of the workflow function, so it must be deterministic, and do its work in steps.
    * @throws `busy` if the key stayed taken for `waitMs`.
    * @example
-   * await flow.exclusive(`order/${order.id}`, async () => {
-   *   await flow.step('reserve', () => reserve(order))
-   *   await flow.waitForSignal('paid')
-   *   await flow.step('ship', () => ship(order))
+   * workflow(node, 'fulfil', async (_, flow) => {
+   *   await flow.exclusive(`order/${order.id}`, async () => {
+   *     await flow.step('reserve', () => reserve(order))
+   *     await flow.waitForSignal('paid')
+   *     await flow.step('ship', () => ship(order))
+   *   })
    * })
    */
   exclusive<Returned>(

@@ -119,6 +119,7 @@ describe('a step', () => {
     const runs = await begun(fixture, (flow) =>
       Promise.all([flow.step('a', work, { backoff: { baseMs: 400 } }), flow.step('b', hang)]),
     )
+    await fixture.pass(200)
     expect((await runs.find('r')).steps).toMatchObject([{ status: 'completed', result: 2 }])
   })
 
