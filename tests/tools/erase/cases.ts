@@ -474,6 +474,7 @@ export const withoutCase: Record<string, readonly string[]> = {
     'three-phase commit',
     'remote branches',
     'framework adapters',
+    'method decorators',
     'semaphores',
     'leader election',
     'encryption',
