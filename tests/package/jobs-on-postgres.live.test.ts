@@ -58,6 +58,10 @@ const ofOtherFeatures = [
   /^features\/jobs\/workflow\/(workflow|client|export|fork\/(fork-origin|shared-steps)|load-runner|repair|report-end)\b/,
   /^features\/jobs\/workflow\/(children\/(cancel-job|child-client)|continuation\/(current-input|message-ids|replace-run|run-version))\./,
   /^features\/jobs\/workflow\/replay\/(call-plans|call-record|difference|entries|history|repairs|stored-error)\./,
+  // A history has tickets, and a command that ends a run releases its keys.
+  /^features\/jobs\/workflow\/exclusive\/(tickets|key-queue|key-store)\./,
+  // For the option `quotas`, and for the dynamic rules of a job.
+  /^core\/resilience\/(limiter\/outage|overrides\/targets)\./,
   /^features\/jobs\/schedules\/(schedules|inherited-job|poll-timer|stored-schedule|view)\./,
   /^core\/primitives\/cron\/(bounds|clock-gaps|control|cron-dialects|due-times)\./,
   // A port can be opened long after the start, when the files may be gone. The driver also checks these tables when it opens.

@@ -11,11 +11,11 @@ import { engines } from '../workflow/engines.mjs'
 
 const engineSuite = servers.engineSuiteWith(describe, { controlled: true })
 const program = fileURLToPath(new URL('./path.live-child.mjs', import.meta.url))
-const jobFileCount = 20
+const jobFileCount = 21
 const filesMax = {
-  postgres: { plain: 63, withWait: 75 },
-  redis: { plain: 53, withWait: 64 },
-  sqlite: { plain: 57, withWait: 69 },
+  postgres: { plain: 66, withWait: 74 },
+  redis: { plain: 53, withWait: 62 },
+  sqlite: { plain: 56, withWait: 65 },
 }
 
 for (const [engine, limits] of Object.entries(filesMax)) {
