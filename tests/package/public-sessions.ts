@@ -28,6 +28,8 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
   const coordinator = cronCoordinator(node)
   const secrets = only(['s'.repeat(32)])
   const callback = optional(only(work))
+  // The cache checks its own options when the application starts.
+  const freshMs = any(1_000)
   // It comes from a client, so any text is an id that is refused.
   const id = {
     good: 'a',
@@ -77,10 +79,9 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     Limited: row(nestjs.Limited, () => limited.map(wrongOnly)),
     'nestjs.clientAddress': row(nestjs.clientAddress, () => [only(request), hops]),
     Idempotent: row(nestjs.Idempotent, () => idempotent.map(wrongOnly)),
-    // The cache checks its own options when the application starts.
     Cached: row(nestjs.Cached, () => [
       wrongOnly(text()),
-      notYet(options({ key: only(work), freshMs: any(1_000) })),
+      notYet(options({ key: only(work), freshMs })),
     ]),
     CacheEvict: row(nestjs.CacheEvict, () => [text(), options({ key: only(work) })].map(wrongOnly)),
     Locked: row(nestjs.Locked, () => [text(), options({ key: only(work) })].map(wrongOnly)),
