@@ -88,6 +88,7 @@ interface Probe {
 }
 
 const interrupted = 1317
+const checkFailedOnMariadb = 4025
 const probeEveryMs = 5_000
 /** The probe timeout for a connection that has responded before. */
 const probeWithinMs = 1_000
@@ -263,8 +264,8 @@ export function createCheckedConnections(
         discard()
         failures += 1
       }
-      // MySQL can skip a procedure's handler for these errors, which leaves its transaction open.
-      if (isTooLarge(cause)) discard()
+      // The server can skip a procedure's handler for these errors, which leaves its transaction open.
+      if (isTooLarge(cause) || errnoOf(cause) === checkFailedOnMariadb) discard()
       throw error
     } finally {
       // After a kill, the connection is never reused: a late one would hit the next statement.
