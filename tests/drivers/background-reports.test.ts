@@ -6,6 +6,7 @@ import { sleep } from '../../src/core/runtime/sleep.ts'
 import { postgresRecords } from '../../src/drivers/postgres/records.ts'
 import { checkLiveness } from '../../src/drivers/shared/connection/liveness.ts'
 import { driverOutages } from '../../src/drivers/shared/connection/outages.ts'
+import { leaseSweeps, recordSweeps } from '../../src/drivers/shared/polling/sweeps.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 function reporting(body) {
@@ -85,6 +86,25 @@ it(
     expect(sweeps - before).toBe(1)
   }),
 )
+
+for (const [kind, sweeps] of Object.entries({ records: recordSweeps, leases: leaseSweeps })) {
+  it(
+    `a sweep of ${kind} recovers within seconds of its server, without a further write`,
+    reporting(async ({ node, reports, wait }) => {
+      const { outages } = driverOutages(node)
+      let isDown = true
+      async function sweep() {
+        if (isDown) throw new UnavailableError('down')
+      }
+      const onWrite = sweeps(node.runtime.timers, () => outages('the sweep'), sweep)
+      onWrite('name')
+      await wait(100)
+      isDown = false
+      await wait(10_000)
+      expect(reports).toEqual(['backgroundFailed: the sweep', 'backgroundRecovered: the sweep'])
+    }),
+  )
+}
 
 it(
   'a connection is given up when its pings get no answer, and not when they fail',

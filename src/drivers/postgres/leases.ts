@@ -148,6 +148,7 @@ export function postgresLeases(
     return result
   }
   const sweep = leaseSweeps(
+    timers,
     () => connection.outages('the sweep of expired leases in Postgres'),
     async (after) =>
       (await connection.query<{ last: string | null }>(sweepStatement, [after]))[0]?.last,

@@ -105,6 +105,7 @@ export function mysqlLeases(
   }
 
   const sweep = leaseSweeps(
+    runtime.timers,
     () => connection.outages(`the sweep of expired leases in ${connection.product}`),
     async (after) => {
       const [rows = []] = await connection.call('holdfast_lease_sweep', [after, listMax])

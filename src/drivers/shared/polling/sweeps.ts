@@ -2,11 +2,13 @@
  * Schedules the deletion of expired rows in SQL drivers. The first write of a process starts a sweep, so cron jobs and
  * serverless functions delete what earlier ones left behind. An idle process sends no queries.
  */
-import type { Timers } from '../../../core/runtime/clock.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { reportSweep } from '../connection/outages.ts'
 
 const recordsEveryMs = 60_000
+/** A failed sweep counts as an outage until it succeeds, so it does not wait for its next turn. */
+const retryMs = 5_000
 /** One page is swept after this many grants. A page covers more names than they can add. */
 const grantsPerPage = 500
 const firstPagesMax = 20
@@ -27,7 +29,7 @@ export function recordSweeps(
     const hasMore = await reportSweep(tracker, batch())
     state = 'idle'
     if (hasMore) schedule(0)
-    else if (tracker.isFailing) schedule(recordsEveryMs)
+    else if (tracker.isFailing) schedule(retryMs)
   }
 
   function schedule(delayMs: number): void {
@@ -48,19 +50,25 @@ export function recordSweeps(
  * @returns a function to call with the stored name of each grant.
  */
 export function leaseSweeps(
+  timers: Timers,
   outage: () => Outage,
   page: (after: string) => Promise<string | null | undefined>,
 ): (name: string) => void {
   let grants = 0
   let sweptTo = ''
+  let retry: Timer | undefined
 
   /** After a failure, the next sweep reads the same page. */
   async function sweepNextPage(): Promise<boolean> {
+    const tracker = outage()
     const lastName = await reportSweep(
-      outage(),
+      tracker,
       page(sweptTo).then((last) => last ?? ''),
     )
     sweptTo = lastName ?? sweptTo
+    retry?.cancel()
+    if (tracker.isFailing)
+      retry = timers.schedule(retryMs, () => void sweepNextPage(), { background: true })
     return Boolean(lastName)
   }
 

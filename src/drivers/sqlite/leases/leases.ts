@@ -80,6 +80,7 @@ export async function sqliteLeases(
   const locks: LockBatcher = createLockBatcher({ file, clock, tokens, keyOf, wake: waiters.wake })
 
   const sweep = leaseSweeps(
+    runtime.timers,
     () => outages('the sweep of expired leases in SQLite'),
     async (after) => {
       const statements = sweepStatements(after, clock.monotonicMs())
