@@ -8,8 +8,7 @@
 
 import { errorMessage } from '../../errors/describe-error.ts'
 import type { SqlRow, SqlValue } from '../sql.ts'
-import { bareStatement } from '../text/snapshot-check.ts'
-import { onlyReads } from '../text/sql-text.ts'
+import { returnsRows } from '../text/sql-text.ts'
 
 export interface SyncDatabase {
   /** Runs a script without parameters and drops what it returns. @throws {SqliteFailure} */
@@ -112,17 +111,29 @@ export function runSync(
 ): { readonly rows: Readonly<Record<string, unknown>>[]; readonly changed: number } {
   const statement = database.prepare(text)
   const bound = values.map(toSqliteValue)
-  if (returnsRows(text)) {
+  if (hasResultColumns(statement as DescribedStatement, text)) {
     const rows = statement.all(...bound)
     return { rows, changed: rows.length }
   }
   return { rows: [], changed: Number(statement.run(...bound).changes) }
 }
 
-/** better-sqlite3 refuses `all` for a statement that returns none. */
-export const returnsRows = (text: string): boolean =>
-  /^\s*select|\sreturning\s/i.test(bareStatement(text)) ||
-  (/^\s*(?:with|values)\b/i.test(text) && onlyReads(text))
+/** The description of a compiled statement's result, which SQLite gives to some libraries. */
+interface DescribedStatement {
+  /** better-sqlite3 */
+  readonly reader?: boolean
+  /** `node:sqlite`, from Node 22.16 */
+  columns?(): readonly unknown[]
+}
+
+/** better-sqlite3 refuses `all` for a statement without rows, and `all` gives no count of changes in any library. */
+function hasResultColumns(statement: DescribedStatement, text: string): boolean {
+  if (statement.reader !== undefined) return statement.reader
+  // `columns` creates an object for each column, which a plain query does not need.
+  if (statement.columns === undefined || /^\s*select/i.test(text))
+    return returnsRows(text, 'sqlite')
+  return statement.columns().length > 0
+}
 
 /** better-sqlite3 stores the number 1 as 1.0 where a column has no type, and knows no booleans. */
 export const toSqliteValue = (value: SqlValue | boolean): SqlValue => {

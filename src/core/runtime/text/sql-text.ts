@@ -4,7 +4,8 @@
  * a second statement in silence), so it is settled once, in front of them all.
  */
 import { InvalidArgumentError } from '../../errors/errors.ts'
-import { mapSqlCode, sqlCode } from './sql-lexer.ts'
+import { bareStatement } from './snapshot-check.ts'
+import { type LexerDialect, mapSqlCode, sqlCode } from './sql-lexer.ts'
 
 // Transactions belong to whoever commits the batch; the others reach beyond the file or its settings.
 const FORBIDDEN =
@@ -64,3 +65,20 @@ export function verbOf(sql: string): string {
 
 /** Does the statement read and nothing more? */
 export const onlyReads = (sql: string): boolean => ['select', 'values'].includes(verbOf(sql))
+
+const returningWord = /[\s)'"`/]returning[\s*('"`/]/i
+/** What can open a literal, a quoted name or a comment in any dialect. */
+const openingMark = /['"`[$#]|--|\/\*/
+
+/** Whether the statement has the word RETURNING outside its literals, quoted names and comments. */
+export function hasReturningClause(sql: string, dialect: LexerDialect): boolean {
+  if (!returningWord.test(sql)) return false
+  return !openingMark.test(sql) || returningWord.test(sqlCode(sql, dialect))
+}
+
+/** For clients that must be told before they run a statement whether to fetch rows or a count. */
+export function returnsRows(sql: string, dialect: LexerDialect): boolean {
+  const bare = bareStatement(sql)
+  if (/^\s*select/i.test(bare) || hasReturningClause(bare, dialect)) return true
+  return /^\s*(?:with|values)\b/i.test(sql) && onlyReads(sql)
+}

@@ -3,8 +3,8 @@
  */
 import { CapabilityMissingError } from '../../errors/errors.ts'
 import type { PartStatement } from '../../ports/transaction.ts'
-import { isInTransaction, returnsRows, toSqliteValue } from '../../runtime/sqlite/sqlite.ts'
-import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
+import { isInTransaction, toSqliteValue } from '../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders, returnsRows } from '../../runtime/text/sql-text.ts'
 import { isMysql2, mysql2Runner, toMysql2Result } from './mysql2.ts'
 import { withOpenCheck } from './open-check.ts'
 import { isOpenInPg } from './postgres-clients.ts'
@@ -97,7 +97,7 @@ function toPostgresResult(result: unknown): { rows: ReturnType<typeof rowsOf>; c
 function sqliteRunner(drizzle: DrizzleTransaction): StatementRunner {
   const execute = ({ text, values }: PartStatement): unknown => {
     const query = toQuery({ text, values: values.map(toSqliteValue) })
-    return returnsRows(text) ? drizzle.all(query) : drizzle.run(query)
+    return returnsRows(text, 'sqlite') ? drizzle.all(query) : drizzle.run(query)
   }
   const toResult = (result: unknown) => {
     if (Array.isArray(result)) return { rows: rowsOf(result), changed: result.length }

@@ -5,7 +5,7 @@
 
 import { hasErrorCode, messagesOf } from '../../errors/client-error.ts'
 import type { PartAnswer, PartStatement, SqlDialect } from '../../ports/transaction.ts'
-import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
+import { returnsRows } from '../../runtime/text/sql-text.ts'
 import type { Run } from './runner.ts'
 
 export interface OpenCheck {
@@ -83,7 +83,7 @@ const guardFailed = 'integer: "no transaction"'
  * fails. So the write checks for itself.
  */
 async function guardedWrite(check: OpenCheck, statement: PartStatement): Promise<PartAnswer> {
-  const hasRows = returnsRows(statement.text)
+  const hasRows = returnsRows(statement.text, 'postgres')
   const text = functionCall.test(statement.text)
     ? `SELECT called.*, ${guard} FROM (${statement.text}) AS called`
     : `${statement.text}${hasRows ? ',' : ' RETURNING'} ${guard}`

@@ -9,9 +9,8 @@ import type {
   SqlDialect,
   SqlTransaction,
 } from '../../ports/transaction.ts'
-import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
 import { bareStatement } from '../../runtime/text/snapshot-check.ts'
-import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
+import { numberPlaceholders, returnsRows } from '../../runtime/text/sql-text.ts'
 import { withOpenCheck } from './open-check.ts'
 import { type AsyncRunner, noTransactionError, type Run, withoutBigint } from './runner.ts'
 
@@ -56,13 +55,13 @@ export function sqlTransaction(options: SqlTransactionOptions): SqlTransaction {
       dialect === 'sqlite' && typeof value === 'boolean' ? Number(value) : withoutBigint(value),
     )
     const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
-    const kind = { returnsRows: returnsRows(text) }
+    const kind = { returnsRows: returnsRows(text, dialect) }
     return options.query(sql, parameters as (string | number)[], kind)
   }
   // A function that takes `returnsRows` has no need to look at the text.
   const send =
     dialect === 'mysql' && options.query.length < 3 ? withFirstWordFallback(query) : query
-  const run: Run = async (statement) => toResult(statement.text, await send(statement))
+  const run: Run = async (statement) => toResult(dialect, statement.text, await send(statement))
   const notOpen = () =>
     noTransactionError(
       'a sqlTransaction() on whose connection no transaction is open',
@@ -90,11 +89,11 @@ function withFirstWordFallback(query: Query): Query {
     const text = bareStatement(statement.text)
     if (text === statement.text) return result
     if (countedWrite.test(text)) {
-      if (isCount(result?.rowCount) || returnsRows(text)) return result
+      if (isCount(result?.rowCount) || returnsRows(text, 'mysql')) return result
       const rowCount = Number(Object(await firstRow('SELECT ROW_COUNT() AS total')).total)
       return rowCount >= 0 ? { rowCount } : result
     }
-    if (!returnsRows(text) || result?.rows?.length) return result
+    if (!returnsRows(text, 'mysql') || result?.rows?.length) return result
     readsAfterComment ??= (await firstRow('/* holdfast */ SELECT 1 AS one')) !== undefined
     return readsAfterComment ? result : query({ ...statement, text })
   }
@@ -103,13 +102,13 @@ function withFirstWordFallback(query: Query): Query {
 const countedWrite = /^\s*(?:insert|update|delete)\b/i
 const isCount = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint'
 
-function toResult(text: string, result: unknown): PartAnswer {
+function toResult(dialect: SqlDialect, text: string, result: unknown): PartAnswer {
   const invalidResult = (expected: string) =>
     new InvalidArgumentError(
       `query of sqlTransaction() returned ${shownType(result)}; expected ${expected}. Roll back`,
     )
   const { rows, rowCount } = Object(result) as SqlTransactionResult
-  if (returnsRows(text)) {
+  if (returnsRows(text, dialect)) {
     const isRow = (row: unknown) => typeof row === 'object' && row !== null && !Array.isArray(row)
     if (!Array.isArray(rows) || !rows.every(isRow))
       throw invalidResult('{ rows } with an object for each row')

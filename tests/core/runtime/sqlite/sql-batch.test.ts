@@ -46,6 +46,11 @@ describe('one batch on one connection', () => {
     expect(select('SELECT u FROM t ORDER BY u')).toEqual([{ u: 'a' }, { u: 'd' }])
   })
 
+  it('counts the changes of a write that has the word "returning" in a literal', () => {
+    const sql = "INSERT INTO t (v) VALUES ('a returning customer')"
+    expect(write({ sql, expect: 1 })).toMatchObject({ kind: 'applied' })
+  })
+
   it('says that the whole transaction is lost when SQLite dropped it', () => {
     database.exec(`CREATE TRIGGER never BEFORE INSERT ON t WHEN new.v = 'never' BEGIN
       SELECT RAISE(ROLLBACK, 'not this'); END`)

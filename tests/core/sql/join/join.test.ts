@@ -10,6 +10,7 @@ import { describe, expect, it } from 'vitest'
 import type { SyncTransaction, Transaction } from '../../../../src/core/ports/transaction.ts'
 import { isMissingTable, join } from '../../../../src/core/sql/join/join.ts'
 import { sqlTransaction } from '../../../../src/core/sql/join/sql-transaction.ts'
+import { statementRunner } from '../../../../src/core/sql/join/statement-runner.ts'
 import { fence, fenceTables } from '../../../../src/features/coordination/lock/fence.ts'
 
 interface Database extends SyncTransaction {
@@ -47,7 +48,24 @@ function withTables(database: Database): Database {
 
 const fenced = (token: bigint) => ({ space: 'shop', name: 'invoice', token })
 
+/** Writes that have the word, but not the clause. */
+const withoutReturningClause = [
+  "insert into noted values ('a returning customer')",
+  'insert into noted /* returning nothing */ values (1)',
+  'insert into noted values (1) -- returning nothing',
+  'insert into noted select 1 as "a returning customer"',
+]
+
 describe.each(libraries)('join in %s', (_, open) => {
+  it('tells the clause RETURNING from that word in a literal, comment or name', () => {
+    const database = withTables(open())
+    database.exec('begin')
+    const run = (text: string) => statementRunner(database).run({ text, values: [] })
+    for (const text of withoutReturningClause)
+      expect(run(text), text).toEqual({ rows: [], changed: 1 })
+    expect(run("insert into noted values ('it''s')returning*").rows).toEqual([{ text: "it's" }])
+  })
+
   it('OB-1, LK-1: is synchronous, and commits and rolls back with the transaction', () => {
     const database = withTables(open())
     database.exec('begin immediate')
@@ -140,6 +158,29 @@ describe('sqlTransaction', () => {
     database.exec('begin')
     await fence(hooked(database), fenced(7n))
     await expect(fence(hooked(database), fenced(6n))).rejects.toMatchObject({ code: 'lease-lost' })
+  })
+
+  it.each([
+    ['sqlite', "delete from noted where text = 'a returning customer'", false],
+    ['sqlite', "delete from noted where text = '\\' returning text", true],
+    ['mysql', "delete from noted where text = '\\' returning text'", false],
+    ['mysql', 'delete from noted # returning text', false],
+    ['postgres', 'create function f() returns void as $$ delete from noted returning 1 $$', false],
+    ['postgres', "delete from noted where text #>> '{}' = 'a' returning text", true],
+  ] as const)('finds RETURNING by the rules of %s: %s', async (dialect, text, expected) => {
+    let told: boolean | undefined
+    const tx = sqlTransaction({
+      dialect,
+      query(sent, _, { returnsRows }) {
+        if (sent === 'BEGIN') throw new Error('cannot start a transaction within a transaction')
+        if (sent === text) told = returnsRows
+        return { rows: [], rowCount: 0 }
+      },
+    })
+    const runner = statementRunner(tx)
+    await runner.run({ text: 'select 1', values: [] })
+    await runner.run({ text, values: [] })
+    expect(told).toBe(expected)
   })
 
   it('refuses a result of another shape, which would pass for "no rows"', async () => {

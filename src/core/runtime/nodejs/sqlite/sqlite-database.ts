@@ -10,7 +10,7 @@ import {
   type SyncStatement,
   sqliteCodes,
 } from '../../sqlite/sqlite.ts'
-import { verbOf } from '../../text/sql-text.ts'
+import { hasReturningClause, verbOf } from '../../text/sql-text.ts'
 
 /** The part of both libraries that is used. Declared here: the types of Node 20 do not have it. */
 interface Statement {
@@ -77,7 +77,7 @@ function classifyStatement(sql: string): StatementKind {
   const verb = verbOf(sql)
   if (verb === 'select' || verb === 'values' || verb === 'pragma') return 'read'
   if (!['insert', 'update', 'delete', 'replace'].includes(verb)) return 'other'
-  return /\breturning\b/i.test(sql) ? 'returning' : 'write'
+  return hasReturningClause(sql, 'sqlite') ? 'returning' : 'write'
 }
 
 /** A connection that stays open after `close()` must at least hold no lock. */

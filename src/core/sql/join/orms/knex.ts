@@ -2,7 +2,7 @@
  * Statements in a transaction of Knex, which is also that of Objection and of MikroORM 6.
  */
 import type { PartStatement, PartValue } from '../../../ports/transaction.ts'
-import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
+import { returnsRows } from '../../../runtime/text/sql-text.ts'
 import { rowsAsObjects, toMysql2Result } from '../mysql2.ts'
 import {
   type AsyncRunner,
@@ -75,7 +75,8 @@ export function knexRunner(trx: Knex, orm = 'Knex'): AsyncRunner {
       const result = await execute(statement)
       if (dialect === 'mysql') return toMysql2Result((result as readonly unknown[])[0])
       const { rows = result, rowCount, changes } = Object(result)
-      if (returnsRows(statement.text)) return { rows: rowsOf(rows), changed: rowsOf(rows).length }
+      if (returnsRows(statement.text, dialect))
+        return { rows: rowsOf(rows), changed: rowsOf(rows).length }
       if (dialect === 'postgres') return { rows: [], changed: rowCount ?? 0 }
       if (changes !== undefined) return { rows: [], changed: Number(changes) }
       // With sqlite3, Knex does not report what a raw statement has changed.

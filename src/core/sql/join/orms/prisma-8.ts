@@ -4,8 +4,8 @@
 
 import { hasErrorCode } from '../../../errors/client-error.ts'
 import type { PartStatement, PartValue, SqlDialect } from '../../../ports/transaction.ts'
-import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
 import { splitSql } from '../../../runtime/text/sql-lexer.ts'
+import { returnsRows } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -44,13 +44,14 @@ export function prisma8Runner(tx: Prisma8): AsyncRunner {
     throw noTransactionError('a client of Prisma', 'pass the tx of db.transaction(async (tx) => …)')
   }
   if (tx.invalidated) throw endedTransactionError('Prisma')
+  const dialect = prisma8Dialect(tx)
   return {
-    dialect: prisma8Dialect(tx),
+    dialect,
     sync: false,
     async run(statement) {
       try {
         const plan = buildPlan(tx, statement)
-        if (!returnsRows(statement.text))
+        if (!returnsRows(statement.text, dialect))
           return { rows: [], changed: (await tx.execute(plan)).affectedRows }
         const rows = rowsOf(await tx.query(plan))
         return { rows, changed: rows.length }

@@ -7,8 +7,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { CapabilityMissingError, DeadlineExceededError } from '../../../errors/errors.ts'
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
-import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
-import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
+import { numberPlaceholders, returnsRows } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -50,7 +49,7 @@ export function prismaRunner(tx: PrismaClient): AsyncRunner {
   const run: Run = async ({ text, values }) => {
     const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
     try {
-      if (!returnsRows(text))
+      if (!returnsRows(text, dialect))
         return { rows: [], changed: await tx.$executeRawUnsafe(sql, ...values) }
       const rows = rowsOf(await tx.$queryRawUnsafe(sql, ...values))
       return { rows, changed: rows.length }

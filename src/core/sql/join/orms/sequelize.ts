@@ -1,8 +1,7 @@
 /**
  * Statements in a transaction of Sequelize 6.
  */
-import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
-import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
+import { numberPlaceholders, returnsRows } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -56,7 +55,7 @@ export function sequelizeRunner(transaction: SequelizeTransaction | Sequelize): 
     sync: false,
     async run({ text, values }) {
       if (hasEnded(transaction)) throw endedTransactionError('Sequelize')
-      const hasRows = returnsRows(text)
+      const hasRows = returnsRows(text, dialect)
       // Sequelize treats a text that begins with INSERT or UPDATE as its own, whatever the type.
       const result = await sequelize.query(`/* holdfast */ ${numberPlaceholders(text, '$')}`, {
         ...plainRows,

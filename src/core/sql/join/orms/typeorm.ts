@@ -3,8 +3,8 @@
  */
 import type { PartValue } from '../../../ports/transaction.ts'
 import { isWatched } from '../../../runtime/lifecycle/refusal-markers.ts'
-import { returnsRows, toSqliteValue } from '../../../runtime/sqlite/sqlite.ts'
-import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
+import { toSqliteValue } from '../../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders, returnsRows } from '../../../runtime/text/sql-text.ts'
 import { toMysql2Result } from '../mysql2.ts'
 import { withOpenCheck } from '../open-check.ts'
 import {
@@ -66,13 +66,14 @@ export function typeormRunner(tx: object): AsyncRunner {
   const convert = type === 'better-sqlite3' ? toSqliteValue : forServer
   const run: Run = async ({ text, values }) => {
     requireOpen(runner)
+    const hasRows = returnsRows(text, dialect)
     const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
     // On sqlite3, TypeORM drops the rows of a statement that begins with INSERT, UPDATE or DELETE.
-    const prefixed = dialect === 'sqlite' && returnsRows(text) ? `/* holdfast */ ${sql}` : sql
+    const prefixed = dialect === 'sqlite' && hasRows ? `/* holdfast */ ${sql}` : sql
     const result = await runner.query(prefixed, convert ? values.map(convert) : values, true)
     if (dialect === 'mysql') return toMysql2Result(result.raw)
     const rows = rowsOf(result.records)
-    return { rows, changed: returnsRows(text) ? rows.length : (result.affected ?? 0) }
+    return { rows, changed: hasRows ? rows.length : (result.affected ?? 0) }
   }
   const base = { dialect, sync: false, handle: runner } as const
   if (dialect !== 'postgres' || isWatched(tx)) return { ...base, run }
