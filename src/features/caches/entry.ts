@@ -1,7 +1,15 @@
 /**
- * The stored format of a cache entry is the JSON `[version, freshMs, staleMs, loadMs, value]`. `value` is omitted if it is
- * `undefined`, and is followed by `true` if it needs a codec. The entry holds only durations, and the engine reports the
- * remaining TTL, so clocks are never compared. An entry with tags, annotations or its own TTL ends with `Extras`.
+ * The stored format of a cache entry is the JSON `[version, freshMs, staleMs, loadMs, value]`. `value` is omitted if it
+ * is `undefined`, and is followed by `true` if it needs a codec. An entry with tags, annotations or its own TTL ends
+ * with `Extras`.
+ *
+ * The entry holds only durations, and the engine reports the remaining TTL, so clocks are never compared. The times of
+ * a decoded `Entry` are therefore thresholds of that TTL, which counts down:
+ *
+ * `retainMs` (just stored) ≥ `refreshMs` (reload early) ≥ `staleMs` (no longer fresh) ≥ `expiredMs` (not served) ≥ 0
+ *
+ * A reader applies its own `freshMs` and `staleMs` where they are shorter than the stored ones, so lowering them takes
+ * effect at once.
  */
 
 import { SchemaMismatchError } from '../../core/errors/errors.ts'
@@ -116,28 +124,22 @@ export function createEntryCodec<Value>(
   const values = versionedValues<Value, unknown>(subject, settings)
   const encodeValue = checkedEncoder(subject, settings)
 
-  /**
-   * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
-   * the likelier one of them loads before the value ends. Never in the first three quarters of its time.
-   */
   function toEntry(stored: StoredEntry, value: Value): Entry<Value> {
     const [, headFreshMs, storedStaleMs, loadMs, json = null, , extras] = stored
     const storedFreshMs = extras?.freshMs ?? headFreshMs
     const retainMs = storedFreshMs + storedStaleMs
-    // A `null` that was set, not loaded, has exactly `freshMs`.
-    const isAbsent =
-      json === null &&
-      !extras?.hasOwnTtl &&
-      !extras?.types &&
-      settings.hasLoad &&
-      storedFreshMs !== settings.freshMs
-    const freshMs = extras?.hasOwnTtl
-      ? storedFreshMs
-      : Math.min(storedFreshMs, isAbsent ? settings.absentMs : settings.freshMs)
+    const hasOwnTtl = extras?.hasOwnTtl
+    const isNull = json === null && !extras?.types
+    // A load that found nothing is kept for `absentMs`. A `null` that was set has its own TTL, or exactly `freshMs`.
+    const isAbsent = isNull && settings.hasLoad && !hasOwnTtl && storedFreshMs !== settings.freshMs
+    const allowedFreshMs = isAbsent ? settings.absentMs : settings.freshMs
+    const freshMs = hasOwnTtl ? storedFreshMs : Math.min(storedFreshMs, allowedFreshMs)
     const staleMs = retainMs - freshMs
     // A process without `load` cannot have a `staleMs`, and follows that of the loading processes.
     const allowedStaleMs = settings.hasLoad ? settings.staleMs : storedStaleMs
     const expiredMs = Math.max(0, staleMs - (isAbsent ? 0 : allowedStaleMs))
+    // Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the
+    // load, the likelier one of them reloads before the value is stale. None does in the first three quarters of its time.
     const earlyMs = loadMs === 0 ? 0 : -loadMs * Math.log(1 - random.fraction('cache-refresh'))
     const refreshMs = staleMs + Math.floor(Math.min(earlyMs, freshMs / 4))
     return { value, retainMs, staleMs, expiredMs, refreshMs }
@@ -167,14 +169,15 @@ export function createEntryCodec<Value>(
         ...(valueText === undefined && { isUndefined: true }),
         ...(types !== undefined && { types }),
       }
-      // `tagVersionsOf` looks for the last brace.
+      // `tagVersionsOf` finds the extras by the last opening brace of the entry, so those inside their strings are
+      // escaped.
       const members = JSON.stringify(extras).slice(1).replaceAll('{', '\\u007b')
       return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${needsCodec === true},{${members}]`
     }
     const tail = valueText === undefined ? '' : `,${valueText}${needsCodec ? ',true' : ''}`
+    const needsExtras = ownFreshMs !== undefined || types !== undefined
     return {
-      text:
-        ownFreshMs === undefined && types === undefined ? `${head(freshMs)}${tail}]` : withExtras(),
+      text: needsExtras ? withExtras() : `${head(freshMs)}${tail}]`,
       retainMs: freshMs + staleMs,
       withTags: withExtras,
     }
@@ -185,6 +188,7 @@ export function createEntryCodec<Value>(
     expiredMsOf: (text) => toEntry(parseEntry(subject, text), undefined as Value).expiredMs,
     encode(value, loadMs, ownFreshMs) {
       const stored = value instanceof AlreadyStored ? value.stored : undefined
+      // A load that found nothing bypasses the schema and the codec.
       const isNothing = loadMs !== undefined && (value === undefined || value === null)
       const known = isNothing ? { version: currentVersion, value } : stored
       const encoded = known ? toEncoded(known) : encodeValue(value)
@@ -197,17 +201,18 @@ export function createEntryCodec<Value>(
       const stored = parseEntry(subject, text)
       const [version, , , , json, needsCodec, extras] = stored
       const types = extras?.types
-      if (json === undefined || (json === null && types === undefined))
-        return toEntry(stored, (extras?.isUndefined ? undefined : json) as Value)
-      const value =
-        version === currentVersion && codec === undefined && !needsCodec
-          ? parseMaybeAsync(schema, restoreValue(subject, json, types), subject)
-          : values.read({
-              version,
-              value: json,
-              ...(types && { types }),
-              ...(needsCodec && { codec: true }),
-            })
+      const isNothing = json === undefined || (json === null && types === undefined)
+      if (isNothing) return toEntry(stored, (extras?.isUndefined ? undefined : json) as Value)
+      // Most entries need neither an upgrade nor a codec, and are read without a promise.
+      const isPlain = version === currentVersion && codec === undefined && !needsCodec
+      const value = isPlain
+        ? parseMaybeAsync(schema, restoreValue(subject, json, types), subject)
+        : values.read({
+            version,
+            value: json,
+            ...(types && { types }),
+            ...(needsCodec && { codec: true }),
+          })
       if (value instanceof Promise) return value.then((later) => toEntry(stored, later))
       return toEntry(stored, value)
     },

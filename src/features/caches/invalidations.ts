@@ -1,6 +1,9 @@
 /**
  * Transactional invalidation: keys and tags are written to the outbox table in the user's transaction, and dropped after the commit.
  * Drops need no order and may be repeated, so every process relays and none needs a lease.
+ *
+ * From the call until the drop, the keys are `pending`, and reads in this process bypass the cache. A call stops being pending when
+ * this process relays its rows, or finds that its transaction has ended without leaving any (`settleEnded`).
  */
 
 import { ConfigurationError, outcomeOf } from '../../core/errors/errors.ts'
@@ -102,6 +105,7 @@ export function createInvalidations(
     open: () => node.port('database'),
   })
   let opened: { readonly database: DatabaseStore; readonly stored: StoredId } | undefined
+  /** Why the database cannot be used, if `start` has found that. */
   let startError: unknown
   let hasWritten = false
   const relaying = trackOutage(node, {
@@ -112,6 +116,7 @@ export function createInvalidations(
     signal: stopped,
   })
 
+  /** The rows are deleted last, so a crash only repeats the drops. @returns the number of rows. */
   async function relayBatch(database: DatabaseStore): Promise<number> {
     const rows = (await database.run(selectOldest(path, [], { limit: batchMax }))).rows.map(
       parseRow,
@@ -153,7 +158,11 @@ export function createInvalidations(
     commits.stop()
   }
 
-  /** @returns the write, unless it is known to be in the node's database. */
+  /**
+   * Inserts the keys in the user's transaction, and makes them pending. That transaction may be in a copy of the node's
+   * database, where no relay would find the rows. A copy has the same id, so its location is compared too.
+   * @returns the write, unless it is known to be in the node's database.
+   */
   function* insert(
     tx: Transaction,
     dialect: SqlDialect,
@@ -170,10 +179,12 @@ export function createInvalidations(
     }
     const { stored } = opened
     const calls: string[] = []
+    // On MySQL, a condition in the INSERT usually proves the location, which saves a statement.
     let condition = dialect === 'mysql' ? identity.mysqlCondition() : undefined
     let location: string | undefined
     for (let from = 0; from < keys.length; from += batchMax) {
-      const [now, some] = [timestamp(), keys.slice(from, from + batchMax)]
+      const now = timestamp()
+      const some = keys.slice(from, from + batchMax)
       let answer = yield insertKeys(dialect, path, now, some, stored.id, condition)
       if (answer.changed === 0 && condition !== undefined) {
         condition = undefined

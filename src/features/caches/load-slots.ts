@@ -2,7 +2,15 @@
  * The concurrency limit of a cache's loads. A load may read any cache, so a load that waits for another does not count
  * against the one it waits for: otherwise waiting loads could hold every slot. Loads that wait for each other get an error.
  *
- * Loads that another load waits for go first, then those of callers, and then refreshes.
+ * A load that waits for another is "blocked", and the one that it waits for is "nested". Nested loads go first, then those of
+ * callers, and then refreshes. A load is in one of four states:
+ *
+ * - a refresh without a ticket, in `#queuedRefreshes`, until a slot is idle or somebody waits for it;
+ * - waiting in `#queue`, which may shed it;
+ * - running;
+ * - ended (`isEnded`), after `#leave`. Its function may still run if it has outlasted its time limit.
+ *
+ * The `waits` of all loads, across caches, form the graph in which `#findCycle` looks for deadlocks.
  */
 import {
   CancelledError,
@@ -183,14 +191,15 @@ class Slots implements LoadSlots {
 
   #offer(load: Load, isNested: boolean): void {
     this.#queuedRefreshes.delete(load)
-    // The slot that it brings along must not go to another load, so it is in the queue first.
+    // The load joins the queue before `#setNested` adds a slot for it, which would otherwise go to another load.
     load.ticket = this.#queue.offer(load, { deadlineMs: load.deadlineMs, isUrgent: isNested })
     if (isNested && load.shedReason === undefined) this.#setNested(load, true)
   }
 
   #setNested(load: Load, isNested: boolean): void {
     if (isNested) this.#nested.add(load)
-    else if (!this.#nested.delete(load)) return
+    else if (this.#nested.has(load)) this.#nested.delete(load)
+    else return
     this.#resize()
   }
 
@@ -244,7 +253,8 @@ class Slots implements LoadSlots {
     const { ticket } = load
     for (const key of load.keys) {
       const loads = this.#loads.get(key)
-      if (loads?.delete(load) && loads.size === 0) this.#loads.delete(key)
+      loads?.delete(load)
+      if (loads?.size === 0) this.#loads.delete(key)
     }
     if (ticket === undefined) {
       this.#queuedRefreshes.delete(load)
@@ -278,10 +288,13 @@ class Slots implements LoadSlots {
     return caller === undefined || caller.isEnded ? wait() : this.#waitAs(caller, key, wait)
   }
 
+  /** Waits on behalf of a running load, which may belong to another cache, and lends its slot meanwhile. */
   async #waitAs<Result>(caller: Load, key: string, wait: () => Promise<Result>): Promise<Result> {
     const edge = { slots: this, key }
-    if (caller.waits.add(edge).size === 1) caller.slots.#blocked += 1
+    caller.waits.add(edge)
+    if (caller.waits.size === 1) caller.slots.#blocked += 1
     this.#awaited.set(key, (this.#awaited.get(key) ?? 0) + 1)
+    // Loads of the key that are still queued become nested, and move to the front.
     for (const load of this.#loads.get(key) ?? []) {
       if (load.ticket?.state !== 'waiting' || load.ticket.lane.isUrgent) continue
       this.#queue.leave(load.ticket)
@@ -325,6 +338,7 @@ class Slots implements LoadSlots {
 
   /** The waits that lead from `first` back to `caller`, if there are such. */
   static #findCycle(first: Wait, caller: Load): readonly Wait[] | undefined {
+    // A breadth-first search. The map is its queue, and also leads from each wait back to the previous one.
     const before = new Map<Wait, Wait | undefined>([[first, undefined]])
     for (const wait of before.keys()) {
       for (const load of wait.slots.#loads.get(wait.key) ?? []) {

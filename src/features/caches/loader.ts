@@ -95,6 +95,10 @@ export function createLoader<Value>(
     }
   }
 
+  /**
+   * Polls the key until it has a usable value, or until this process may load it: because it has got the lease, the
+   * store has failed, or the holder of the lease has announced that its load failed.
+   */
   async function readOrLoad(
     key: string,
     storedKey: string,
@@ -104,6 +108,10 @@ export function createLoader<Value>(
     // Allow for one crashed loader and its successor, even on an engine that counts in seconds.
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
+    /**
+     * The stored entry, if this process cannot use it. The next claim then asks for the lease although the entry is
+     * fresh.
+     */
     let unusable: string | undefined
     let unusableCount = 0
     let hasLoadFailed: (() => Promise<boolean>) | undefined
@@ -161,6 +169,7 @@ export function createLoader<Value>(
     return calls.run(() => fills.loadAndFill(key, claim, flight, load))
   }
 
+  /** Lets the callers of one key in this process share a flight of `work`. */
   const coalesced =
     (among: SingleFlight<LoadResult>, work: typeof readOrLoad): Loader['find'] =>
     (key, storedKey, since, signal, load) =>

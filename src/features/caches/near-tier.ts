@@ -1,9 +1,16 @@
 /**
- * The in-process tier of a cache. Entries expire on access, without timers. An invalidation can overtake a read of the same
- * key, so it leaves a tombstone, and the result of a read that started earlier is not cached.
+ * The in-process tier of a cache. Entries expire on access, without timers.
  *
- * Each successful poll of the change log confirms all entries. Without one, an entry is served for `outageMs` after it was
- * read or last confirmed.
+ * An invalidation can overtake a read of the same key. So it leaves a tombstone with the current `tick`, a counter that
+ * orders events in this process, and the result of a read that was requested before that tick is not cached.
+ *
+ * An entry may be served only while this process is known to follow the invalidations. There are three ways to know:
+ *
+ * - The store polls a change log. Each successful poll confirms all entries. Without one, an entry is served for
+ *   `outageMs` after it was read or last confirmed.
+ * - The store reports no polls, and invalidates everything during an outage. A timer then detects a pause of this
+ *   process.
+ * - The tier is coherent (MESI), and `isReadable` checks the key's lease.
  */
 import type { CachePolls } from '../../core/ports/data/cache-store.ts'
 import type { Timer } from '../../core/runtime/clock.ts'
@@ -75,11 +82,14 @@ export function createNearTier<Value>(
   let tagTombstones: Float64Array | undefined
   const hasDeletedTag = ({ tagSlots, requestedAt }: NearEntry<Value>) =>
     tagSlots?.some((slot) => requestedAt < (tagTombstones?.[slot] ?? 0))
+  /** Without polls: if the timer has not moved this on by then, the process was paused. */
   let trustedUntilMs = Number.POSITIVE_INFINITY
   const { outageMs = pauseMaxMs } = eviction
+  /** When the latest poll began. */
   let polledMs = 0
+  /** When the last successful poll began. All changes before then have been applied. */
   let confirmedMs = Number.NEGATIVE_INFINITY
-  /** A store that reports no polls invalidates all entries during an outage. */
+  /** Until then all entries count as confirmed. It stays infinite for a store that reports no polls. */
   let confirmedUntilMs = Number.POSITIVE_INFINITY
   let timer: Timer | undefined
   function clear(): void {
@@ -101,8 +111,9 @@ export function createNearTier<Value>(
     const entry = entries.get(key)
     if (entry === undefined || isReadable?.(key) === false) return undefined
     const nowMs = clock.monotonicMs()
-    if (nowMs >= Math.min(entry.untilMs, trustedUntilMs) || (tagTombstones && hasDeletedTag(entry)))
-      return void entries.delete(key)
+    const isExpired = nowMs >= Math.min(entry.untilMs, trustedUntilMs)
+    if (isExpired || (tagTombstones && hasDeletedTag(entry))) return void entries.delete(key)
+    // An unconfirmed entry stays in memory, because the next successful poll confirms it again.
     if (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) return undefined
     counters.forRead(key).nearHits += 1
     return typeof entry.result === 'function' ? entry.result() : entry.result

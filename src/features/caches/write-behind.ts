@@ -268,8 +268,8 @@ export function createJournal(
     async get(key) {
       const record = await (await open()).get(space, key)
       if (record === undefined) return undefined
-      const { version, value, codec } = parseEntry(record)
-      return { version, value, ...(codec && { codec }) }
+      const { version, value, types, codec } = parseEntry(record)
+      return { version, value, ...(types && { types }), ...(codec && { codec }) }
     },
     async start() {
       const records = isWriteBehind ? await open() : undefined

@@ -1,6 +1,10 @@
 /**
- * Line framing: reads the next batch of complete entries from a stream, so a stack trace is not cut.
- * A batch depends only on its checkpoint and the bytes of the file.
+ * Line framing: reads the next batch of complete entries from a stream. An entry is a line with the lines that continue
+ * it, such as a stack trace, so the last entry of a file waits until the file has been quiet for a moment.
+ *
+ * A batch must be repeatable after a crash. Whatever it depends on besides the file's bytes, such as its end and the
+ * time, is therefore kept in the checkpoint's `intent`. If the checkpoint has an intent, that is used in place of the
+ * present facts.
  */
 import type { Clock } from '../../core/runtime/clock.ts'
 import {
@@ -64,14 +68,14 @@ export interface ReadOptions {
   readonly flush: 'none' | 'lines' | 'final'
 }
 
-/**
- * @param wait for nothing, for the end of the last `line`, or for the lines that may continue the last `entry`.
- * @returns the entries that are complete, and their length in bytes.
- */
+/** What the last bytes of a read wait for: nothing, the end of their `line`, or the lines that may continue their `entry`. */
+type Wait = 'nothing' | 'line' | 'entry'
+
+/** Returns the entries that are complete, and their length in bytes. */
 function completeEntries(
   reader: LineReader,
   bytes: Uint8Array,
-  wait: 'nothing' | 'line' | 'entry',
+  wait: Wait,
   rules: EntryRules,
 ): { readonly entries: readonly Entry[]; readonly length: number } {
   const ends = reader.ends(bytes)
@@ -88,9 +92,17 @@ function completeEntries(
   const length = firstPendingPosition(entries, wait === 'entry') ?? whole
   if (length > 0 || bytes.length < batchBytesMax)
     return { entries: entries.filter(({ start }) => start < length), length }
-  let end = bytes.length - reader.unit
-  while (reader.unit === 1 && end > bytes.length - 4 && (bytes[end] as number) >> 6 === 2) end -= 1
-  return completeEntries(reader, bytes.subarray(0, whole || end), 'nothing', rules)
+  // One entry fills the whole batch, so it is cut: at its last line end, or else between two characters.
+  const cut = whole || lastCharacterStart(reader, bytes)
+  return completeEntries(reader, bytes.subarray(0, cut), 'nothing', rules)
+}
+
+function lastCharacterStart({ unit }: LineReader, bytes: Uint8Array): number {
+  let start = bytes.length - unit
+  if (unit > 1) return start
+  // A character of UTF-8 has up to three continuation bytes, which begin with the bits 10.
+  while (start > bytes.length - 4 && (bytes[start] as number) >> 6 === 2) start -= 1
+  return start
 }
 
 function findGarbled(
@@ -117,6 +129,7 @@ function parseEntries(
   const order = orderTimes(times, checkpoint.lastMs, intent)
   return entries.map(({ start, raw }, index) => {
     const parsed = all[index] as ParsedLine
+    // A guessed time that is not credible is data of the program, and not the time of the line.
     const isData = parsed.isTimeGuessed && times[index] === undefined
     return {
       raw,
@@ -140,6 +153,7 @@ export async function readBatch(
   const { position, lastBytes, intent } = checkpoint
   const startedMs = clock.monotonicMs()
   const requestedBytes = intent ? intent.end - position : batchBytesMax
+  // The bytes before the position are read too, to verify that this is still the same content.
   const all = await reader.read(position - lastBytes.length, lastBytes.length + requestedBytes)
   const bytes = all.subarray(lastBytes.length)
   if (tail.readEnd?.position !== position + bytes.length) {
@@ -160,12 +174,16 @@ export async function readBatch(
   if (!isSame) return file === undefined ? 'overwritten' : 'waiting'
 
   const isQuiet = !hasMore && (flush !== 'none' || quietMs >= continuationMs)
+  // Nothing can continue these bytes if the file is closed, if they are exactly those of the intent, or in the final
+  // flush.
   const isWhole = isClosed || (hasMore ? intent !== undefined : flush === 'final')
-  const wait = isWhole ? 'nothing' : isQuiet ? 'line' : 'entry'
+  let wait: Wait = isQuiet ? 'line' : 'entry'
+  if (isWhole) wait = 'nothing'
   const start = head.subarray(0, fingerprintBytes)
   const encoding = await encodingOf(start, source?.encoding)
   const text = lineReader(encoding)
   const isTimed = intent ? intent.evidence?.isTimed === true : startsWithTimes(text, start)
+  // An intent without evidence is from release 0.5, which had no `entryStart`.
   const entryStart = intent && !intent.evidence ? undefined : source?.entryStart
   const { entries, length } = completeEntries(text, bytes, wait, { entryStart, isTimed })
   if (length === 0) return 'waiting'
@@ -180,6 +198,7 @@ export async function readBatch(
     position: end,
     lastBytes: byteText(all.subarray(0, lastBytes.length + length).subarray(-lastBytesLength)),
     lastMs: lines.at(-1)?.orderMs ?? checkpoint.lastMs,
+    // A shorter copy of the file may have only a part of the intended batch.
     intent: end < before.intent.end ? intent : undefined,
   }
   const origin = {

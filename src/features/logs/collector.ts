@@ -1,8 +1,16 @@
 /**
- * The log collector: scans for files, reads batches, sends them, and then moves their checkpoints.
+ * The log collector: scans for files, reads batches, sends them, and then moves their checkpoints. A stream is the
+ * content of one file under all its names, and a `Tail` is the state of one (`files/tails.ts`).
+ *
+ * A batch is delivered in three steps: its extent is saved in the checkpoint as an intent, it is sent, and the
+ * checkpoint moves past it. After a crash the intent gives the same batch again, whose lines have the same ids, so none
+ * is stored twice.
+ *
+ * There is no lease. If a checkpoint's compare-and-set fails, another collector reads the same files. `conflict` is
+ * then thrown, which ends the session: this collector pauses, and starts again from the stored checkpoints.
  *
  * The files are the only buffer. While the store is slow or down nothing more is read, but scans go on and open new
- * files, so that rotation cannot take them away.
+ * files, so that rotation cannot take them away. A scan can therefore change a tail during any `scanDuring`.
  */
 import { errorFields } from '../../core/errors/describe-error.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
@@ -67,6 +75,8 @@ const conflict = Symbol('another collector has written a checkpoint')
 const backoff = { baseMs: 200, capMs: 10_000, jitter: 'equal' } as const
 /** How long the loser of a conflict leaves the files to the other collector. */
 const standbyMs = 5_000
+/** The most files whose batches are delivered together. */
+const groupFilesMax = 32
 /** A file that comes back later than this is read again. */
 const forgottenAfterMs = 86_400_000
 
@@ -111,38 +121,53 @@ function reportLoss(session: Session, tail: Tail, keptBytes: number): void {
   }
 }
 
-/** Saves that a stream is new, or has another file or none, and forgets it a day after its last file. */
+/** Saves what scans have learned about a stream: that it is new, has another file, or has none. */
 async function recordIdentity(session: Session, tail: Tail): Promise<void> {
-  const { node, checkpoints, tracker, scanDuring } = session
-  const { clock } = node.runtime
-  const { checkpoint, copyBytes = tail.sizeBytes } = tail
-  const { goneAtMs } = checkpoint
-  const readsCopy = tail.file !== undefined && (tail.reader?.id ?? tail.fileId) === tail.fileId
-  if (readsCopy && copyBytes < tail.sizeBytes && !tail.isDrained) {
-    reportLoss(session, tail, copyBytes)
-    tail.isDrained = copyBytes < checkpoint.position
-  }
-  if (isHeld(tail) || !checkpoints.isStored(checkpoint)) {
-    const finished = tail.isCompressed ? tail.finished : undefined
-    const isSame =
-      checkpoint.fileId === tail.fileId &&
-      checkpoint.finished === finished &&
-      (checkpoint.isDrained ?? false) === tail.isDrained
-    if (isSame && goneAtMs === undefined && checkpoints.isStored(checkpoint)) return
-    return scanDuring(save(session, tail, { ...checkpoint, finished, goneAtMs: undefined }))
-  }
-  // Another process of this machine may collect other files under the same name.
-  if (!tail.isMissing || session.patterns.sourceOf(tail.name) === undefined) return
-  if (goneAtMs === undefined) {
-    await scanDuring(save(session, tail, { ...checkpoint, goneAtMs: clock.wallMs() }))
-    if (!isHeld(tail)) reportLoss(session, tail, 0)
-  } else if (clock.wallMs() - goneAtMs > forgottenAfterMs && tail !== [...tracker.tails].at(-1)) {
-    // The last one stays, because the next number follows from it.
-    if (!(await session.withRetry(() => checkpoints.remove(checkpoint)))) throw conflict
-    tracker.tails.delete(tail)
-  }
+  reportShortCopy(session, tail)
+  const { checkpoint } = tail
+  const isStored = session.checkpoints.isStored(checkpoint)
+  if (isStored && !isHeld(tail)) return recordAbsence(session, tail)
+  // Only for a gzip file is it worth storing that it is finished.
+  const finished = tail.isCompressed ? tail.finished : undefined
+  const isSame =
+    checkpoint.fileId === tail.fileId &&
+    checkpoint.finished === finished &&
+    (checkpoint.isDrained ?? false) === tail.isDrained
+  if (isStored && isSame && checkpoint.goneAtMs === undefined) return
+  return session.scanDuring(save(session, tail, { ...checkpoint, finished, goneAtMs: undefined }))
 }
 
+/** If a stream goes on in a copy that is shorter than the original was, the difference is lost. */
+function reportShortCopy(session: Session, tail: Tail): void {
+  const { copyBytes = tail.sizeBytes } = tail
+  // While the deleted original is still open, its end can be read from there.
+  const readsCopy = tail.file !== undefined && (tail.reader?.id ?? tail.fileId) === tail.fileId
+  if (!readsCopy || copyBytes >= tail.sizeBytes || tail.isDrained) return
+  reportLoss(session, tail, copyBytes)
+  tail.isDrained = copyBytes < tail.checkpoint.position
+}
+
+/** Saves since when a stream has no file, and forgets the stream a day later. */
+async function recordAbsence(session: Session, tail: Tail): Promise<void> {
+  const { node, checkpoints, tracker } = session
+  const { checkpoint } = tail
+  // Another process of this machine may collect other files under the same name.
+  if (!tail.isMissing || session.patterns.sourceOf(tail.name) === undefined) return
+  const nowMs = node.runtime.clock.wallMs()
+  if (checkpoint.goneAtMs === undefined) {
+    await session.scanDuring(save(session, tail, { ...checkpoint, goneAtMs: nowMs }))
+    if (!isHeld(tail)) reportLoss(session, tail, 0)
+    return
+  }
+  if (nowMs - checkpoint.goneAtMs <= forgottenAfterMs) return
+  // The newest stream stays, because the next stream's number follows from it.
+  if (tail === [...tracker.tails].at(-1)) return
+  const isRemoved = await session.withRetry(() => checkpoints.remove(checkpoint))
+  if (!isRemoved) throw conflict
+  tracker.tails.delete(tail)
+}
+
+/** Reads the next batch of a stream, if it has one, and closes a file that will get no more lines. */
 async function nextBatch(
   session: Session,
   tail: Tail,
@@ -150,10 +175,13 @@ async function nextBatch(
 ): Promise<Batch | undefined> {
   const { tracker, node, zone, retainMs, patterns } = session
   const { file, reader, finished } = tail
+  // The open file is no longer in any folder. `file` is then absent, or a copy in which the stream goes on.
   const isDeleted = reader !== undefined && reader.id !== file?.id
   const isFollowed = !isDeleted && file?.role === 'followed' && !tail.isCompressed
+  const hasChanged = file !== undefined && file.revision !== finished
+  // A rotated file that is still open is read even without a change, to find out when it can be closed.
   const mayClose = reader !== undefined && !isFollowed
-  if (!mayClose && (file === undefined || file.revision === finished)) return undefined
+  if (!hasChanged && !mayClose) return undefined
   const { clock, disk } = node.runtime
   if (clock.monotonicMs() < (tail.retryAtMs ?? 0)) return undefined
   const source = patterns.sourceOf(tail.name)
@@ -163,14 +191,15 @@ async function nextBatch(
     const isKept = result === 'closed' && !open.isCompressed && (await disk.hasWriter?.(open.id))
     return isKept ? 'end' : result
   })
+  if (read === undefined || read === 'waiting') return undefined
   if (typeof read !== 'string') {
-    tail.isDrained &&= read === undefined
+    tail.isDrained = false
     return read
   }
-  if (read === 'waiting') return undefined
+  // Nothing is left to read in the open file.
   if (!isDeleted) tail.finished = file?.revision
-  if (read === 'closed' || (read === 'end' && !isFollowed && flush === 'final'))
-    tail.isDrained = true
+  const isLastRead = read === 'end' && !isFollowed && flush === 'final'
+  if (read === 'closed' || isLastRead) tail.isDrained = true
   // A writer that has moved on to a followed copy does not come back.
   const hasMovedOn =
     isDeleted && file?.role === 'followed' && file.sizeBytes > tail.checkpoint.position
@@ -184,7 +213,9 @@ async function nextBatch(
  * @returns whether more data is ready.
  */
 async function collectRound(session: Session, flush: ReadOptions['flush']): Promise<boolean> {
+  /** The names of which an older stream has more to read. Their newer streams wait, to keep the lines in order. */
   const behind = new Set<string>()
+  /** By name, so that two streams of one name are never delivered at the same time. */
   const group = new Map<string, [Tail, Batch]>()
   let groupBytes = 0
   async function deliverGroup(): Promise<void> {
@@ -203,7 +234,8 @@ async function collectRound(session: Session, flush: ReadOptions['flush']): Prom
       continue
     }
     if (batch.hasMore) behind.add(name)
-    if (group.has(name) || group.size === 32 || groupBytes > batchBytesMax) await deliverGroup()
+    const isFull = group.size === groupFilesMax || groupBytes > batchBytesMax
+    if (isFull || group.has(name)) await deliverGroup()
     group.set(name, [tail, batch])
     groupBytes += batch.after.position - checkpoint.position
   }
@@ -228,13 +260,19 @@ export function createCollector(node: HoldfastNode, options: CollectorOptions): 
     failedEvent: 'logCollectionPaused',
     signal,
   })
+  /** The calls of `flush` that wait, oldest first. */
   const flushes: { readonly isFinal: boolean; resolve(): void }[] = []
+  /** The unreadable paths that were reported in the current minute. */
   let reported = { untilMs: 0, paths: new Set<string>() }
+  /** That of the current session. */
   let tracker: FileTracker | undefined
+  /** When `scanDuring` scans next. */
   let scanAtMs = 0
+  /** Unset while the collector is at the end of all files. */
   let behindSinceMs: number | undefined
   let lostBytes = 0
   let lastError: unknown
+  /** Ends the current `pause`, of which there is at most one. */
   let wake = (): void => {}
   signal.addEventListener('abort', () => wake())
 
@@ -298,11 +336,13 @@ export function createCollector(node: HoldfastNode, options: CollectorOptions): 
     return { ...options, node, patterns, tracker, checkpoints, withRetry, scanDuring: wait, onLost }
   }
 
+  /** Runs one session. It ends by throwing: a conflict, the abort, or an unexpected error. */
   async function follow(): Promise<never> {
     behindSinceMs ??= clock.monotonicMs()
     const session = await scanDuring(withRetry(load))
     tracker = session.tracker
     for (;;) {
+      // Only the flushes that were requested before the scan are complete after this pass.
       const flushing = flushes.length
       const kind = flushes.some(({ isFinal }) => isFinal) ? 'final' : 'lines'
       behindSinceMs ??= clock.monotonicMs()
@@ -323,6 +363,7 @@ export function createCollector(node: HoldfastNode, options: CollectorOptions): 
         tracker = undefined
         if (error === conflict) behindSinceMs = undefined
         else sending.failed(error, { retryMs: standbyMs })
+        // A waiting flush cannot leave the files to the other collector, so the next session starts at once.
         if (error !== conflict || flushes.length === 0) await pause(standbyMs).catch(() => {})
       }
       for (const { resolve } of flushes.splice(0)) resolve()

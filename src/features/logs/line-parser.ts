@@ -11,7 +11,7 @@ export { type LogLevel, levels } from './formats/levels.ts'
 
 export interface ParsedLine {
   readonly atMs: number | undefined
-  /** The time stands where data can stand too. */
+  /** The time was found where a program may also put its own data, so it counts only if it is credible. */
   readonly isTimeGuessed: boolean
   readonly level: LogLevel
   readonly text: string
@@ -91,6 +91,7 @@ export function fieldsOf(raw: string): Readonly<Record<string, unknown>> | undef
 
 export function parseLine(raw: string, local?: LocalTime): ParsedLine {
   const { text, time } = unwrapLine(raw)
+  // The time that a container runtime has put into its envelope wins over any in the line itself.
   const writtenMs = time === undefined ? undefined : timeOfText(time)
   const prefix = prefixOf(text)
   const fields = jsonFields(text.slice(prefix.length))

@@ -48,7 +48,12 @@ function lineFilter(query: LineQuery): (body: string | undefined) => StoredLine[
   return (body) => (body === undefined ? [] : parseChunk(body, query.trace).filter(matches))
 }
 
-/** The newest first. Holds one chunk for each stream that was written at the same time. @param after the id of a line. */
+/**
+ * Yields the matching lines, newest first, which is the ascending order of their ids. Chunks are listed by their newest
+ * line, and those of different streams overlap in time. So a line is `held` until no chunk that is listed later can
+ * have a newer one.
+ * @param after the id of the last line of the previous page.
+ */
 export async function* findLines(
   store: ChunkStore,
   query: LineQuery,
@@ -75,7 +80,10 @@ export async function* findLines(
   yield held
 }
 
-/** By the start of each minute that has a match. */
+/**
+ * Counts the matching lines by the start of their minute. A chunk is fetched only if the counts in its summary do not
+ * suffice.
+ */
 export async function countLines(
   store: ChunkStore,
   query: LineQuery,

@@ -82,8 +82,12 @@ export function createRuleBook(
   const inOrder = orderByKey()
   const nowMs = (): number => Math.floor(clock.wallMs())
 
-  /** `edit` runs first on a plain read: an error in `update` would have the outcome `unknown`, and no edit needs no write. */
+  /**
+   * Applies an edit by compare-and-set. It is first tried on a plain read, because an error that it threw inside
+   * `update` would have the outcome `unknown`, and because an edit that changes nothing needs no write.
+   */
   async function write(edit: Edit): Promise<RuleChange | undefined> {
+    // The result of the last call of `edit`, which after `update` is the one that was stored.
     let edited: ReturnType<Edit>
     function apply(stored: StoredRules): StoredRules {
       edited = edit(stored, nowMs())
@@ -241,6 +245,7 @@ function fitTo(
   )
   const { accepted } = acceptValues(definition, valuesOf(earlier))
   const kept = earlier.filter((old) => Object.hasOwn(accepted, old.name) && !replaced.includes(old))
+  // This only validates the combination.
   toOverrides(definition, { ...valuesOf(kept), ...named })
   return { named, replaced }
 }

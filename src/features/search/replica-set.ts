@@ -46,6 +46,7 @@ export function createReplicaSet(node: HoldfastNode, options: ReplicaSetOptions)
   const apply = createQuorumWriter(options)
 
   async function repair(): Promise<void> {
+    // Any so many replicas include one that has confirmed each write.
     const sourcesMin = replicas.length - confirmedBy + 1
     const others = (replica: ShardReplica) => replicas.filter((other) => other !== replica)
     await Promise.allSettled(
@@ -69,6 +70,10 @@ export function createReplicaSet(node: HoldfastNode, options: ReplicaSetOptions)
   }
 }
 
+/**
+ * Asks one replica, and a further one after each failure or `hedgeMs` of silence. The first answer wins. Replicas that
+ * are in sync come first, and among them the last winner.
+ */
 function createHedgedReader(
   { runtime }: HoldfastNode,
   { name, replicas }: ReplicaSetOptions,
@@ -123,6 +128,7 @@ function createQuorumWriter({
         targets.map((replica) => replica.use(({ shard }) => shard.apply(document))),
       )
       const responses = results.filter((result) => result.status === 'fulfilled')
+      // A replica that has refused the write responds with its higher version.
       const newer = responses.flatMap(({ value }) => value ?? [])
       const errors = results.flatMap((result) =>
         result.status === 'rejected' ? [result.reason] : [],

@@ -110,6 +110,7 @@ export async function catchUp(
   const targetLog = replicationOf(opened.shard)
   const checkpoints = await target.use(() => targetLog.checkpoints())
 
+  /** @returns whether the source had itself caught up, so that it counts towards `sourcesMin`. */
   async function replay(source: ShardReplica): Promise<boolean> {
     const { shard, isFilled } = await source.use(async (opened) => opened)
     const sourceLog = replicationOf(shard)

@@ -1,6 +1,10 @@
 /**
- * The loop of the process that holds an aggregation's lease. It reads events, closes windows, commits its state and then
- * sends the outputs. The steps run in sequence, so a slow store applies backpressure to reading.
+ * The loop of the process that holds an aggregation's lease. It reads events, closes windows, commits its state and
+ * then sends the outputs. The steps run in sequence, so a slow store applies backpressure to reading.
+ *
+ * Outputs are sent exactly once. They are committed with the state, together with the end positions of their logs.
+ * After a crash, the next holder reads the logs from those positions, and sends only the outputs that it does not find
+ * there.
  */
 
 import { LeaseLostError } from '../../core/errors/errors.ts'
@@ -64,9 +68,14 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   const grid = gridOf(definition.window)
   /** It changes when the watermark passes the end of a possible window. */
   const openFromMs = (): number => firstStartMs(grid, windows.time.closedMs)
-  /** The last commit lacks events, has outputs that are sent, or is a snapshot. */
+  /**
+   * A commit is needed, because the stored state lacks events, still lists outputs that were sent, or is in the format
+   * of 0.5.
+   */
   let isStale = state.outputs.length > 0 || store.isImported
+  /** The last commit. */
   let last = { atMs: clock.monotonicMs(), tookMs: 0, totals: { ...state.totals } }
+  /** The value of `openFromMs` in the last commit. */
   let committedMs = openFromMs()
   let published = { atMs: -Infinity, openFromMs: Number.NaN }
 
@@ -103,6 +112,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
     published = { atMs, openFromMs: committedMs }
   }
 
+  // First the outputs that the previous holder has committed and may not have sent.
   state.outputs = await findUnsent(logs, state.ends, state.outputs)
   if (!(await send())) return store.commit()
   await publish()

@@ -28,7 +28,9 @@ function parseEventTime(at: unknown): number {
       `at is ${at}, which looks like seconds since 1970; multiply it by 1000, or return a Date if it is meant as milliseconds`,
     )
   }
-  const atMs = at instanceof Date ? at.getTime() : typeof at === 'string' ? parseInstant(at) : at
+  let atMs = at
+  if (at instanceof Date) atMs = at.getTime()
+  if (typeof at === 'string') atMs = parseInstant(at)
   if (typeof atMs === 'number' && Math.abs(atMs) < timeMaxMs) return Math.floor(atMs)
   throw new InvalidArgumentError(
     `at is ${shownValue(at)}; expected a valid Date, its milliseconds, or ISO 8601 text with a time zone`,
@@ -66,6 +68,11 @@ function readEvent(definition: Definition, event: unknown) {
   return { atMs, key, input }
 }
 
+/**
+ * Adds each event to its windows. A late one goes to the `late` topic, and one that cannot be used to the `rejected`
+ * topic.
+ * @throws if this process cannot decode a message or a fold fails. The state must then not be committed.
+ */
 export async function countEntries(
   definition: Definition,
   { windows, totals, outputs }: State,

@@ -1,6 +1,15 @@
 /**
- * The intake of an aggregation: reads a page of each partition, has the events counted in the order of event time, and
- * moves the watermark.
+ * The intake of an aggregation. Each round reads a page of every partition, counts the events in the order of event
+ * time, and moves the watermark (`watermark.ts`) to the progress of the slowest partition.
+ *
+ * A partition without events would hold the watermark back for ever, so there are three states:
+ *
+ * - active: it has unread entries, or had an event within `quietMs`. The watermark waits for it.
+ * - idle: it is read to its end, and had no event for `quietMs`. The watermark ignores it.
+ * - all idle: the watermark follows the clock, so that the last windows close (`followClock`).
+ *
+ * If the source is the output of another aggregation, the intake is "following": the watermark is derived from that of
+ * the upstream (`upstream.ts`), and never from the clock.
  */
 import type { LogStore, Position, StoredEntry } from '../../core/ports/log-store.ts'
 import type { RecordStore } from '../../core/ports/record-store.ts'
@@ -54,8 +63,9 @@ interface Partition extends SourcePartition {
   activeAtMs: number
   /** When a read last returned entries. */
   receivedAtMs: number
-  /** What this round has read and taken. */
+  /** The last page was so large that more entries are probably waiting in the log. */
   hasBacklog: boolean
+  /** In this round, the store has entries that it cannot deliver yet. The next three fields are also about this round. */
   isHeldBack: boolean
   /** It has read all that was appended before the round began. */
   isAtEnd: boolean
@@ -114,12 +124,15 @@ export async function createIntake(
 
   await openNewPartitions()
   const started = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
+  /** When the last event of any partition was seen, and the event time then. */
   let quiet = {
     sinceMs: Math.max(...partitions.map(({ activeAtMs }) => activeAtMs)),
     eventTimeMs: newestMs(time, lateMaxMs),
   }
+  /** When a round last asked for a commit. */
   let changedAtMs = started.monotonicMs
 
+  /** Reads a page into the partition's buffer, unless that is full, and notes whether the partition is at its end. */
   async function read(partition: Partition): Promise<void> {
     const { number, hasEntries, hasEvents } = partition
     Object.assign(partition, newRound)
@@ -137,6 +150,7 @@ export async function createIntake(
     partition.hasBacklog = entries.length >= backlogMin || mayBeFull(entries, sizeMax)
   }
 
+  /** Counts the next `count` buffered entries, and advances the partition's progress. */
   async function take(partition: Partition, count: number): Promise<void> {
     const { number } = partition
     let progressMs = time.progressMs[number] as number
@@ -158,6 +172,7 @@ export async function createIntake(
     time.lastEntry = { storedAtMs, eventTimeMs: newestMs(time, lateMaxMs) }
   }
 
+  /** Counts buffered entries, always of the partition that is furthest behind, until all are counted or must wait. */
   async function takeAligned(
     isFollowing: boolean,
     isIdle: (partition: Partition) => boolean,
@@ -183,6 +198,10 @@ export async function createIntake(
     }
   }
 
+  /**
+   * While all partitions are idle, event time advances with the clock, but never beyond the wall clock. Without open
+   * windows it advances only for a follower that waits, so that a backlog which arrives later is not late.
+   */
   async function followClock(nowMs: number): Promise<void> {
     const idleForMs = Math.floor(nowMs - quiet.sinceMs - quietMs)
     if (idleForMs <= 0) return
@@ -195,6 +214,10 @@ export async function createIntake(
     if (wantedMs <= timeMs) advanceWatermark(time, wantedMs, lateMaxMs)
   }
 
+  /**
+   * Asks the idle upstream to advance as far as the next window needs, or as far as this aggregation's own follower
+   * does.
+   */
   async function requestProgress(): Promise<void> {
     const wantedMs =
       windows.size() > 0
@@ -208,6 +231,7 @@ export async function createIntake(
     const isFollowing = await follower.refresh()
     const seenMs = newestMs(time, lateMaxMs)
     const nowMs = clock.monotonicMs()
+    // How long a drained partition still holds the watermark back.
     const holdMs = isFollowing || quietMs === Infinity ? 0 : quietMs
     await Promise.all(partitions.map(read))
     // After the reads, so that no watermark passes a partition that is older than the events that moved it.
@@ -227,6 +251,7 @@ export async function createIntake(
       await (isFollowing ? requestProgress() : followClock(nowMs))
 
     state.silentMs = partitions.map(({ activeAtMs }) => Math.max(0, Math.floor(nowMs - activeAtMs)))
+    // The silence is committed now and then, so that a restart does not begin the wait for `quietMs` again.
     const isWaiting = holdMs > 0 && windows.size() > 0 && idle.size < partitions.length
     const hasChanged = count > 0 || (isWaiting && nowMs - changedAtMs >= holdMs / silenceCommits)
     if (hasChanged) changedAtMs = nowMs

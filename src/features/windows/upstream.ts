@@ -4,6 +4,9 @@
  *
  * An idle aggregation without open windows stops its watermark, so that a backlog still counts. A follower that needs it
  * to move on stores the watermark that it waits for.
+ *
+ * The upstream's watermark is about the ends of its windows, but the follower's `at` may take any time from a result, such as
+ * its start. The follower learns that offset from the results that it reads (`ResultOffsets`), and converts with it.
  */
 import type { RecordStore } from '../../core/ports/record-store.ts'
 import { pageMax } from './outputs.ts'
@@ -151,6 +154,8 @@ export function createFollower(
       // The end of the last window whose result would have an earlier event time.
       const wantedMs =
         firstStartMs(grid, timeMs - offsetMs + grid.sizeMs - 1) - grid.everyMs + grid.sizeMs
+      // The same request is stored again only after the upstream has moved, because another follower may have replaced
+      // it.
       const request = `${wantedMs}/${sent.watermarkMs}`
       if (wantedMs <= sent.watermarkMs || request === lastRequest) return
       // Of several followers, the one that needs least goes first.

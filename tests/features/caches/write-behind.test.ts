@@ -48,6 +48,15 @@ test('CW-3: a deleted value is neither served nor saved', async ({ one, two, sav
   expect(saves).toEqual([])
 })
 
+test('CW-3: a value keeps its types while it waits for its save', async (given) => {
+  const { one, two, saves, pass } = given
+  const value = { at: new Date(0), counts: new Map([['a', 1n]]) }
+  await one.set('a', value)
+  expect(await two.get('a')).toEqual(value)
+  await pass(60_000)
+  expect(saves).toEqual([value])
+})
+
 for (const isSetAgain of [false, true]) {
   test(`CW-3: delete waits for a save in flight${isSetAgain ? ', also after another set' : ''}`, async (given) => {
     const { one, two, rows, saves, pass, untilSaving } = given

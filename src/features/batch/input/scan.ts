@@ -80,10 +80,11 @@ async function scanSplit<Converted>(
   const { prepare, convert, add } = sink
   const { skipMax, format, types } = split.input
   const { path } = split.file
+  // The first record of a CSV file is watched for reads of misspelled columns, unless a schema checks the names.
   let checksNames = format === 'csv' && split.start === 0 && !schema && !prepare
   let finalCounts: SplitCounts | undefined
+  /** Where `consume` goes on in the current batch. */
   let index = 0
-
   function countBadRecord(bad: BadRecord): void {
     const isUntyped = format === 'csv' && types === undefined && /\bNaN\b/.test(bad.reason)
     const located = {
@@ -95,10 +96,12 @@ async function scanSplit<Converted>(
     counts.skipped += 1
     if (counts.skipped <= badRecordsMax) counts.badRecords.push(located)
     if (counts.skipped > skipMax) finalCounts = counts
+    // An ambiguity must never be skipped, so it counts as more than any `skipMax`.
     if (bad instanceof Ambiguity)
       finalCounts = { ...counts, skipped: 2 ** 60, badRecords: [located], ambiguity: located }
   }
 
+  /** Converts through a proxy that records which columns the user's function reads. */
   function convertFirst(record: object): Converted | BadRecord {
     checksNames = false
     const { proxy, names } = trackReads(record)
@@ -108,7 +111,10 @@ async function scanSplit<Converted>(
     return findMisspelling(record, names) ?? (isRefused ? tryConvert(convert, record) : converted)
   }
 
-  /** Takes entries from `index` on, until it must wait. It is not async, because V8 optimises plain loops better. */
+  /**
+   * Takes entries from `index` on. It is not async, because V8 optimises plain loops better.
+   * @returns a promise if it must wait, after which the caller calls it again with the same batch.
+   */
   function consume(batch: Batch): Promise<void> | undefined {
     for (let at = index; at < batch.length; at++) {
       const pausing = pause()
@@ -160,6 +166,11 @@ async function* readBatches(disk: Disk, read: ReadAt, split: Split): AsyncGenera
   if (file) yield* (split.input.format === 'csv' ? readCsv : readJson)(file, split)
 }
 
+function isRow(entry: unknown): entry is Row {
+  if (typeof entry !== 'object' || entry === null) return false
+  return isRecord(entry) && !Array.isArray(entry)
+}
+
 /** Adds the columns of the file's folders, and converts the typed columns that the reader has not. */
 function createBatchCompleter({
   input,
@@ -175,39 +186,37 @@ function createBatchCompleter({
   return (batch) => {
     for (const [name, value] of added) {
       for (const entry of batch) {
-        if (typeof entry !== 'object' || !entry || !isRecord(entry) || Array.isArray(entry))
-          continue
-        if (!Object.hasOwn(entry, name)) (entry as Row)[name] = value
+        if (isRow(entry) && !Object.hasOwn(entry, name)) entry[name] = value
       }
     }
     convert?.(batch)
   }
 }
 
-/** The array is one record, as in JSON Lines, only if the program treats it as an array. */
+/**
+ * A JSON file of one line with one array is either a list of records or, as in JSON Lines, a single record. It is a
+ * single record only if the schema accepts the array, or if the user's function uses it as an array.
+ */
 async function resolveLoneArray(
   { elements }: LoneArray,
   schema: ScanContext['schema'],
   { prepare, convert }: Sink<unknown>,
   { input }: Split,
 ): Promise<Batch> {
+  const asOneRecord = [elements]
   if (input.types) return elements
-  if (schema)
-    return isRecord((await validateBatch(schema, [elements], () => undefined))[0])
-      ? [elements]
-      : elements
-  if (prepare) return [elements] // another thread cannot be watched
+  if (schema) {
+    const [validated] = await validateBatch(schema, [elements], () => undefined)
+    return isRecord(validated) ? asOneRecord : elements
+  }
+  if (prepare) return asOneRecord // another thread cannot be watched
   const { proxy, names } = trackReads(structuredClone(elements))
   tryConvert(convert, proxy)
-  const isUsed = names.has('length') || names.has('0')
-  return isUsed &&
-    [...names].every(
-      (name) => name in elements || typeof name === 'symbol' || /^\d|^toJSON$/.test(name),
-    )
-    ? [elements]
-    : elements
+  const isArrayMember = (name: string | symbol): boolean =>
+    name in elements || typeof name === 'symbol' || /^\d|^toJSON$/.test(name)
+  const readsElements = names.has('length') || names.has('0')
+  return readsElements && [...names].every(isArrayMember) ? asOneRecord : elements
 }
-
 async function validateBatch(
   schema: Schema<unknown>,
   batch: Batch,

@@ -66,6 +66,7 @@ export async function openText(
   { file: { path, sizeBytes }, input, start }: Split,
 ): Promise<TextFile | undefined> {
   const stored = await readStored(0, headBytes)
+  // The start of the file is needed several times, and is served from memory.
   const read: ReadAt = async (position, length) =>
     Math.min(position + length, sizeBytes) <= stored.length
       ? stored.subarray(position, position + length)
@@ -125,6 +126,7 @@ export async function openText(
 
 async function readHead(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const { head, all } = await peekHead(chunks, headBytes)
+  // A generator that has not started ignores `return`, and would not close its source.
   await all.next()
   await all.return(undefined)
   return head
@@ -148,7 +150,10 @@ function requireNotBinary(path: string, head: Uint8Array): void {
   )
 }
 
-/** It ends with the first line that begins after `headBytes` and is not empty, whatever the sizes of the blocks are. */
+/**
+ * The sample ends with the first line that begins after `headBytes` and is not empty. So it does not depend on the
+ * sizes of the blocks, and every task gets the same one.
+ */
 async function readSample(blocks: AsyncIterable<Line>): Promise<Sample> {
   let text = ''
   let unreadable: Sample['unreadable']
@@ -180,9 +185,11 @@ async function* readLines(
   pieceBytes: number,
 ): AsyncGenerator<Uint8Array> {
   let position = await findLineStart(read, start, end)
+  // It reads a little beyond `end`, where the last line ends.
   const readNext = () => read(position, Math.min(pieceBytes, Math.abs(end - position) + 4_096))
   for (let next = position < end ? readNext() : undefined; next !== undefined; ) {
     const bytes: Uint8Array = await next
+    // Where the first line of the next split begins, or -1 if that is not in this piece.
     const last = nextLineStart(bytes, Math.max(0, end - 1 - position))
     position += bytes.length
     next = last < 0 && bytes.length > 0 ? readNext() : undefined

@@ -49,6 +49,7 @@ interface Execution {
   readonly client: SparkClient
   operation: Operation
   channel?: Channel | undefined
+  /** Spark may have received the statement, so it is never sent again, and a failure may have had effects. */
   isSent: boolean
   isComplete: boolean
 }
@@ -156,6 +157,7 @@ async function releaseSession({ client, channel, operation }: Execution): Promis
   )
 }
 
+/** Yields the responses up to the last one. After a disconnection it reattaches for up to `reconnectMs`. */
 async function* streamResponses(
   execution: Execution,
   statement: SqlStatement,

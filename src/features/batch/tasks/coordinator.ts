@@ -1,7 +1,12 @@
 /**
- * The coordinator is a decision kind that runs the stages of a computation and records its result. It cleans up twice: it
- * deletes tasks and intermediate files at the end, and after `retainMs` it deletes the results and anything that late workers
- * left.
+ * The coordinator runs the stages of a computation and records its result. It is a decision kind, so one process owns
+ * each computation, and another resumes from the stored checkpoint if that one dies.
+ *
+ * The owner's `work` has three phases, which the stored record tells apart:
+ *
+ * 1. No outcome yet: `decide` runs the program and stores its result.
+ * 2. An outcome, not `isSwept`: `cleanUp` deletes tasks and intermediate files, and releases the record for `retainMs`.
+ * 3. `isSwept`: `cleanUp` deletes the results and whatever late workers have left, and settles the record.
  */
 import { DeadlineExceededError, isHoldfastError } from '../../../core/errors/errors.ts'
 import type { DecisionKind } from '../../../core/primitives/decision/decision-runner.ts'
@@ -28,7 +33,9 @@ export interface Coordinator<Stored> extends DecisionKind<ComputationState, Comp
   handOver(reason: Error): void
 }
 
+/** Progress is stored at most this often. */
 const saveEveryMs = 1_000
+/** How many ended computations the status lists. */
 const endedMax = 5
 
 export function createCoordinator<Work, Stored extends InputCounts>(
@@ -95,6 +102,7 @@ export function createCoordinator<Work, Stored extends InputCounts>(
 
   /** Returns permanent failures, and throws errors that another coordinator may not meet. */
   async function runProgram(computation: RunningComputation<Work>): Promise<Completion<Stored>> {
+    // `accepts` lets a computation of another version through only when it is overdue.
     if (isOverdue(computation.plan) || versionOf(computation.plan) !== version)
       return toFailure(overdueError())
     try {

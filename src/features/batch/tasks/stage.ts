@@ -43,9 +43,11 @@ const stragglerMinMs = 1_000
 export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage): Promise<void> {
   const { clock, timers } = runtime
   const { scope, queue, name, works, signal } = stage
+  /** The tasks from index `accepted` on, in order. One that has ended stays until all before it have. */
   const window: Slot[] = []
   const durationsMs: number[] = []
   let accepted = 0
+  /** The attempts beyond the first of each task, for the progress. */
   let repeated = 0
   let lossCheckedAtMs = clock.monotonicMs()
   const unfinished = (): Slot[] => window.filter(({ task }) => task?.end === undefined)

@@ -170,7 +170,9 @@ function createTaskHandler<Work>(
 function createYielder({ clock, timers }: Runtime, signal: AbortSignal): Attempt['pause'] {
   let sinceMs = clock.wallMs()
   let lastMs = sinceMs
+  /** How many readings in a row were at most a millisecond apart. */
   let quickReadings = 0
+  /** The calls left until the clock is read again. */
   let unread = 0
   let yielding: Promise<void> | undefined
   return () => {

@@ -1,5 +1,11 @@
 /**
- * Reads the keys that the near tier lacks: from the shared tier, and then through the loader.
+ * Reads the keys that the near tier lacks. A read tries the shared tier, then has the loader `find` the value, and puts
+ * the result into the near tier.
+ *
+ * A read "bypasses" the cache if the stored entry may be stale: an invalidation of its key or of one of its tags is
+ * pending, or the cache is behind the table that it follows. It then loads from the source, and does not store the
+ * value in the shared tier. The tags of a value are known only after it has been read, so this is checked after each
+ * step.
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { ClosedError, outcomeOf } from '../../../core/errors/errors.ts'
@@ -58,7 +64,10 @@ export function createReader<Value>(
   const { runtime, observer } = node
   const select = (answer: CacheAnswer): VersionAnswer => selectVersion(answer, version)
 
-  /** An outage, which the shared tier reports. Reads with MESI are linearizable, so they cannot miss a value that exists. */
+  /**
+   * Whether a failure of the shared tier counts as a miss. An outage does, and that tier reports it. With MESI it never
+   * does, because its reads are linearizable and must not miss a value that exists.
+   */
   const isMiss = (error: unknown): boolean =>
     coherence !== 'mesi' &&
     !stopped.aborted &&
@@ -74,7 +83,7 @@ export function createReader<Value>(
     else counts.staleHits += 1
   }
 
-  /** @param batched an answer that was requested in this tick, and whose tags are checked. */
+  /** @param batched the answer of the shared tier, if `readPage` has requested it in this tick and checked its tags. */
   async function read(
     key: string,
     storedKey: string,
@@ -129,6 +138,7 @@ export function createReader<Value>(
     const found = isBypassed
       ? undefined
       : await finder.find(key, storedKey, requestedAt, signal, load)
+    // An invalidation may have begun during the load.
     if (!found || pending.hasKey(storedKey) || pending.hasTagOf(found.text, requestedAt)) {
       const { text } = await finder.bypass(key, storedKey, requestedAt, signal, load)
       return (await entries.decode(text)).value
@@ -155,6 +165,7 @@ export function createReader<Value>(
     return { find: inTurn(loader.find), bypass: inTurn(loader.bypass) }
   }
 
+  /** Bypasses the shared tier for all keys, because the cache is behind a table that it follows. */
   const readSource: Reader<Value>['readAll'] = (keys, signal) => {
     const since = tick()
     const finder = loads && findInTurns(loads, signal)

@@ -58,12 +58,18 @@ export function createTags(
 ): Tags {
   const { clock, timers, random } = node.runtime
   const logSpace = reservedPrefix + name
-  /** An old position is safe, so it is read again only after a use of tags. Loads without tags then pay nothing. */
+  /**
+   * A position in the log of deletions, for loads that begin now. An old one is safe, so it is dropped and read again
+   * only after a use of tags. Loads without tags then pay nothing.
+   */
   let position: Promise<TagPosition | undefined> | undefined
+  /** The write in progress of each tag's version, which other callers wait for. */
   const renewals = new Map<string, Promise<string>>()
+  /** Renewals are chained onto these in turn, so that at most `renewalsMax` run at a time. */
   const lanes: Promise<unknown>[] = []
   let renewalCount = 0
 
+  /** Returns the tag's version, after creating or extending it if it would expire before an entry of `retainMs` does. */
   async function versionOf(key: string, retainMs: number, isWrite = false): Promise<string> {
     const staleMs = Math.min(retainMs + leaseMs, retainMaxMs - hourMs)
     for (let round = 1; ; round += 1) {
@@ -83,6 +89,7 @@ export function createTags(
     return renewal
   }
 
+  /** Writes the version under the key's fill lease, or waits for the process that holds that lease. */
   async function renew(key: string, staleMs: number): Promise<string> {
     const deadlineMs = clock.monotonicMs() + 3 * leaseMs + 2_000
     for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
@@ -110,13 +117,15 @@ export function createTags(
     return { log: log?.position, anyTag }
   }
 
+  /** Returns the tags that were deleted since the position, or `all` if the store cannot tell which. */
   async function readDeletions({ log, anyTag }: TagPosition): Promise<CacheChanges['keys']> {
     if (anyTag === undefined) return (await shared.changes(logSpace, log))?.keys ?? 'all'
     if ((await shared.read(anyTagKey)).value === anyTag) return []
     const changed = (log !== undefined && (await shared.changes(name, log))?.keys) || 'all'
     if (changed === 'all') return 'all'
     const named = changed.filter((key) => key.startsWith(deletedPrefix))
-    if (named.length < changed.filter((key) => key === anyTagKey).length) return 'all'
+    const hasUnnamed = named.length < changed.filter((key) => key === anyTagKey).length
+    if (hasUnnamed) return 'all'
     return named.map((key) => key.slice(deletedPrefix.length))
   }
 

@@ -1,5 +1,9 @@
 /**
  * The changes of a cache. Each one reaches the shared tier first, and then the near tier and the loads of this process.
+ *
+ * Without `save`, `set` stores the entry. With it, `set` writes to the source or its journal and then removes the
+ * entry, which the next read loads. If a change may have happened and its removal fails, the old entry could be served
+ * until it expires. So the removal is then repeated in the background (`dropLater`).
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
@@ -68,6 +72,7 @@ export function createWriter<Value>(
     shared.dropLater(storedKey)
     invalidateLocally([storedKey])
   }
+  /** Handles a failed removal: repeats it in the background, and tells the caller that the outcome is unknown. */
   const retryLater =
     (storedKey: string) =>
     (error: unknown): never => {
@@ -77,10 +82,12 @@ export function createWriter<Value>(
       throw new OutcomeUnknownError(message, { cause: error })
     }
   const dropWithRetry = (storedKey: string) => drop([storedKey]).catch(retryLater(storedKey))
+  /** Handles a failed change of the source: if it may have happened, the entry is removed before the error is thrown. */
   const afterFailedChange = (storedKey: string) => async (error: unknown) => {
     if (outcomeOf(error) === 'unknown') await dropWithRetry(storedKey).catch(() => {}) // the shared tier reports it
     throw error
   }
+  /** A failure before the write has stored nothing, whatever its own outcome is. */
   function beforeWrite(cause: unknown): never {
     if (outcomeOf(cause) !== 'unknown') throw cause
     throw new UnavailableError(`${setSubject} stored no value: ${errorMessage(cause)}`, { cause })
@@ -138,6 +145,7 @@ export function createWriter<Value>(
           `with save, ${setSubject} removes the entry, so it takes no freshMs or tags; set freshMs on the cache, and call addTags in load`,
         )
       }
+      // The value is validated and copied at once, but written only in its turn among the changes of this key.
       const prepared = pausedAt((turn) =>
         write(key, value, () => turn().then(() => shared.open().catch(rethrowInvalid))),
       )

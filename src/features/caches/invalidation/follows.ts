@@ -48,14 +48,10 @@ export function createFollowers(
   function storedKeysOf(mapping: Mapping, columns: readonly string[]): string[] {
     const { source, key, tag } = mapping
     const rowKey = source.hasListKey ? columns : (columns[0] as string)
-    return [
-      ...(key
-        ? [key(rowKey)]
-            .flat()
-            .flatMap((one) => keysToRemove(runtime, mapping, toKeyText(keySubject, one)))
-        : []),
-      ...(tag ? [tag(rowKey)].flat().map((one) => toTagKey(runtime, name, one)) : []),
-    ]
+    const keys = key ? [key(rowKey)].flat() : []
+    const stored = keys.flatMap((one) => keysToRemove(runtime, mapping, toKeyText(keySubject, one)))
+    const tags = tag ? [tag(rowKey)].flat() : []
+    return [...stored, ...tags.map((one) => toTagKey(runtime, name, one))]
   }
   function findStale(own: readonly Mapping[], { changes }: Batch): readonly string[] | 'all' {
     if (changes.some(({ kind }) => kind === 'reset')) return 'all'
@@ -71,6 +67,7 @@ export function createFollowers(
     await (tagKeys.length > 0 ? remove(tagKeys) : clear())
   }
 
+  /** The tables whose changes are being applied too late. */
   const behind = new Set<unknown>()
   const followers = [...new Set(mappings.map(({ source }) => source))].map((source) => {
     const own = mappings.filter((mapping) => mapping.source === source)

@@ -1,6 +1,9 @@
 /**
  * The handover of the directory at a graceful shutdown. The directory stops, sends its state to a successor in
  * acknowledged parts, and last of all its lease. The caches keep their sessions and lines.
+ *
+ * Part 0 is an offer to all other processes, and the first to acknowledge it is the successor. Each later part is repeated until it
+ * is acknowledged, and is accepted only in sequence. The handover can be given up until the lease has been given away.
  */
 import type { Lease } from '../../../core/ports/lease-store.ts'
 import type { Peers } from '../../../core/primitives/peers/types.ts'
@@ -74,7 +77,10 @@ export function createHandover<Value>(
 ): Handover<Value> {
   const acknowledged = notifier(timers)
   const handoverId = random.id('mesi-handover')
-  let [confirmed, successor] = [-1, '']
+  /** As the sender: the last part that was acknowledged, and by whom. */
+  let confirmed = -1
+  let successor = ''
+  /** As a receiver: the handover in progress, which `expiry` discards if its sender falls silent. */
   let incoming: { readonly id: string; part: number; lines: SentLine<Value>[] } | undefined
   let expiry: Timer | undefined
 
@@ -97,6 +103,7 @@ export function createHandover<Value>(
     )
   }
 
+  /** Sends the next part. @returns whether it was acknowledged in time. */
   async function deliver(
     content: Pick<HandoverMessage<Value> & { kind: 'handover' }, 'lines' | 'last'>,
     deadlineMs: number,
@@ -121,7 +128,8 @@ export function createHandover<Value>(
         if (incoming?.id === id && incoming.part === part)
           peers.send(from, { kind: 'handover-ack', id, part })
       } else if (id === handoverId && part === confirmed + 1) {
-        ;[confirmed, successor] = [part, from]
+        confirmed = part
+        successor = from
         acknowledged.notify()
       }
     },
@@ -149,13 +157,15 @@ export function createHandover<Value>(
 }
 
 function* splitIntoParts<Value>({ lines }: State<Value>): Generator<SentLine<Value>[]> {
-  let [part, size] = [[] as SentLine<Value>[], 0]
+  let part: SentLine<Value>[] = []
+  let size = 0
   for (const [key, line] of lines) {
     part.push({ ...line, key, holders: [...line.holders] })
     size += JSON.stringify(part.at(-1)).length
     if (size < partSize) continue
     yield part
-    ;[part, size] = [[], 0]
+    part = []
+    size = 0
   }
   if (part.length > 0) yield part
 }

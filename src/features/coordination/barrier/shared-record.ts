@@ -42,12 +42,14 @@ interface PendingChange {
   readonly stopped: AbortSignal | undefined
   resolve(value: object | undefined): void
   reject(error: unknown): void
+  /** Store failures in a row. */
   failures: number
-  /** A later error must not say that nothing happened. */
+  /** Set once a write of this change had an unknown outcome. A later error must then not say that nothing happened. */
   unknownError?: unknown
 }
 
 interface SharedCalls {
+  /** By record. An entry exists exactly while `applyAll` runs for that record, and new changes join its set. */
   readonly changes: Map<string, Set<PendingChange>>
   readonly reads: KeyQueues
 }
@@ -107,6 +109,7 @@ async function tryChanges(
   address: RecordAddress,
   pending: Set<PendingChange>,
 ): Promise<boolean> {
+  /** Counts a failure, and rejects the call unless it may be retried. */
   function fail(call: PendingChange, error: unknown): void {
     call.failures += 1
     if (isTransient(error) && call.failures < failuresMax) return
@@ -115,7 +118,7 @@ async function tryChanges(
     else call.reject(isTransient(error) ? call.unknownError : withUnknownOutcome(error))
   }
   for (const call of pending) if (call.stopped?.aborted) fail(call, call.stopped.reason)
-  // A call that comes after the read has begun could see an outdated value.
+  // Calls that arrive during the read wait for the next attempt, because this read may be older than they are.
   const calls = [...pending]
   if (calls.length === 0) return true
   const results = new Map<PendingChange, object | undefined>()

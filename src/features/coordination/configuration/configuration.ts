@@ -204,7 +204,10 @@ export function createConfiguration<Value>(
     ? undefined
     : observer.snapshot(`configurations/${name}`, () => ({ name, version: `${seenVersion}` }))
 
-  /** Reads may overlap: the newest counts. */
+  /**
+   * Makes the record's value the current one. Reads and updates overlap, so the version is checked again after
+   * decoding.
+   */
   async function adopt(record: ConfigurationRecord | undefined): Promise<void> {
     if (record === undefined || record.version <= seenVersion) return
     const value = await values.read(record.stored)
@@ -217,6 +220,10 @@ export function createConfiguration<Value>(
     watchers.notify()
   }
 
+  /**
+   * Reads the record. A version below one that was seen before the read means that the store has lost writes, as in a
+   * failover.
+   */
   async function poll(records: RecordStore): Promise<void> {
     const versionBefore = seenVersion
     const record = await readConfiguration(records, name)
@@ -261,6 +268,7 @@ export function createConfiguration<Value>(
 
   /** @throws if the first read fails, because a process must not start with a stale value. */
   async function load(): Promise<void> {
+    // The round trip validates `initial`, and applies the schema's defaults to it.
     const first = await values.read(await values.store(initial))
     if (seenVersion === 0n && options.schema !== undefined) current = first
     const records = await node.port('records')
@@ -277,6 +285,7 @@ export function createConfiguration<Value>(
     try {
       pending = await values.beginUpdate([stored])
     } catch (error) {
+      // A function without a parameter does not need the stored value, and so can repair one that fails the schema.
       const isReplaced =
         change.length === 0 && isHoldfastError(error) && error.code === 'schema-mismatch'
       if (!isReplaced) throw error

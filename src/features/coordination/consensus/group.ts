@@ -1,6 +1,10 @@
 /**
- * A consensus group as a part of the node: it takes calls, opens this process's member when it is first needed, and ends
- * with it. The protocols are loaded only then.
+ * A consensus group as a part of the node: it takes calls, opens this process's member when it is first needed, and
+ * ends with it. The protocols are loaded only then.
+ *
+ * Commands, the two kinds of read and changes of members each have a queue (`pending-calls.ts`), which batches and
+ * retries them. Each queue is defined by a function that checks whether the member can serve now, and returns the
+ * function that sends a batch.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'
@@ -121,6 +125,7 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
         requireMembers(members)
         await changes({
           item: members.toSorted(),
+          // This keeps every change in a batch of its own.
           sizeBytes: Infinity,
           effect: 'repeatable',
           signal: undefined,

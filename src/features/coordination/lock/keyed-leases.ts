@@ -1,6 +1,13 @@
 /**
- * The shared implementation of locks, semaphores and read-write locks. Each key is a lease name. The features differ only in
- * how many holders they allow, and in the object that a holder gets.
+ * The shared implementation of locks, semaphores and read-write locks. Each key is a lease name. The features differ
+ * only in how many holders they allow, and in the object that a holder gets.
+ *
+ * A call validates its options (`#toWait`), waits for a `Grant` (`acquisition.ts`), and wraps that in a `Right`, which
+ * is what the user holds. A grant is one lease, several of them, or an `Entry` into a key that an enclosing `run`
+ * already holds.
+ *
+ * A shutdown has two steps. `drain` refuses new holders and waits for those that `#admit` has counted. `stop` then ends
+ * the waits and releases whatever is still held, even under running work, which `#requireKept` reports to its caller.
  */
 
 import { type ClosedError, LeaseLostError, StoreBusyError } from '../../../core/errors/errors.ts'
@@ -51,7 +58,7 @@ export class KeyedLeases<Right extends Permit> {
   readonly #calls: RunningCalls | undefined
   /** Set once no further holder is admitted. */
   #stopped: ClosedError | undefined
-  /** What was held has been released. */
+  /** Set by `stop`, which releases all that is held. */
   #isClosed = false
 
   constructor(
@@ -163,7 +170,11 @@ export class KeyedLeases<Right extends Permit> {
     )
   }
 
-  /** Counts a holder, but not its release, which `stop` awaits. The next local waiter is then refused. */
+  /**
+   * Counts a holder among the calls that a drain waits for. During a shutdown it releases the holder and throws
+   * instead.
+   * @returns the function that ends the count. It need not wait for the release, because `stop` does.
+   */
   #admit(holder: AsyncDisposable): (() => void) | undefined {
     try {
       if (this.#stopped !== undefined) throw this.#stopped
@@ -174,7 +185,7 @@ export class KeyedLeases<Right extends Permit> {
     }
   }
 
-  /** Makes a stop wait until the leases have ended. */
+  /** Makes a drain wait until the leases have ended. `??=` counts a lease once, however often it is re-entered. */
   #keep(grant: Grant): Grant {
     for (const lease of leasesOf(grant)) if (lease.isHeld()) lease.onEnd ??= this.#admit(grant)
     return grant
@@ -191,7 +202,7 @@ export class KeyedLeases<Right extends Permit> {
     return this.#acquisition.isWatched && currentFrames().length > 0 ? observeCall(call) : call()
   }
 
-  /** A healthy engine still gets time to free the key, so that the caller can take it again at once. */
+  /** Waits for a release. After an abort it waits only a moment, in which a healthy engine still frees the key. */
   async #settledOrAborted(released: Promise<void>, signal: AbortSignal): Promise<void> {
     const { runtime } = this.#node
     const limit = { subject: this.#subject, signal, outcome: 'unknown' } as const
@@ -209,6 +220,7 @@ export class KeyedLeases<Right extends Permit> {
     const { callGate } = this.#node.runtime
     const end = this.#admit(permit)
     const { hasFrames, isWatched } = this.#acquisition
+    // The frame tells nested calls which keys their async context holds, for reentrancy and deadlock detection.
     const frame = hasFrames
       ? { node: this.#node, grants, isWatched, call, isOpen: true }
       : undefined
@@ -259,6 +271,7 @@ export class KeyedLeases<Right extends Permit> {
     if (Array.isArray(given) && given.length === 0) return { rights: [], grants: [] }
     requireList(`keys of "${name}"`, given, 100)
     const keys = Array.from(given, (key) => toKeyText(name, key))
+    // All callers take their keys in the same order, so they cannot deadlock with each other.
     const sorted = Array.from(new Set(keys)).sort()
     const grants = await acquireInOrder(
       this.#acquisition,
@@ -308,7 +321,7 @@ export class KeyedLeases<Right extends Permit> {
     const wait = this.#toWait('run', given, call)
     const grant =
       (await this.#acquisition.acquire(this.#leaseName(key), wait)) ?? this.#throwBusy(key)
-    // Nested calls can outlast this one.
+    // Nested calls that the work has not awaited keep the lease after this `run` has returned.
     if (grant instanceof Entry) this.#keep(grant)
     return await this.#runUnder(this.#wrapLease(String(key), grant), [grant], work, wait)
   }

@@ -31,6 +31,7 @@ const recentMs = 100
 
 /** The steps of one call, which share its time limit. */
 class Steps {
+  /** All that the call holds now. Whatever is still here when the call ends is released. */
   readonly held: Set<Grant> = new Set<Grant>()
   readonly #source: Source
   readonly #wait: Wait
@@ -42,6 +43,7 @@ class Steps {
     this.#remaining = startWait(source.node, wait)
   }
 
+  /** Tries each name once, without queueing. @returns a grant for each, or `undefined` if it is taken. */
   async tryTogether(paths: readonly string[]): Promise<(Grant | undefined)[]> {
     const once = { signal: this.#wait.signal, isTry: true, waitMs: this.#wait.waitMs && 0 }
     const results = await Promise.allSettled(
@@ -149,6 +151,7 @@ export function acquireInOrder(
     const tried = await steps.tryTogether(paths)
     const conflict = tried.indexOf(undefined)
     if (conflict === -1) return requireAllHeld(tried as Grant[])
+    // To hold a later name while waiting for an earlier one could deadlock.
     await steps.release(tried.slice(conflict))
     const grants = tried.slice(0, conflict) as Grant[]
     for (const path of paths.slice(conflict)) {
@@ -172,8 +175,11 @@ function requireAllHeld(grants: Grant[]): Grant[] {
 }
 
 /**
- * Each permit is an ordinary lease, so every engine and every release counts it.
- * @param acquireTurnstile grants an exclusive lease for the key. Only its holder keeps permits while it waits for more.
+ * Lets a semaphore grant `count` permits at once. Each permit is an ordinary lease, so every engine and release counts
+ * it.
+ *
+ * Two callers that each kept some permits while waiting for more would deadlock. So a caller that does not get all at
+ * once releases them and queues for the turnstile, an exclusive lease on the key. Only its holder collects permits.
  */
 export function withCount(source: Source, acquireTurnstile: Acquire): Acquire {
   async function gather(steps: Steps, path: string, count: number): Promise<Grant[] | undefined> {

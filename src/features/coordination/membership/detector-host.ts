@@ -40,6 +40,7 @@ export async function hostDetector(
   const list = createMemberList(node, name)
   const firstList = desiredState(undefined)
   const markReady = (): void => firstList.markApplied(firstList.version())
+  /** This member's metadata, which `rename` announces again. */
   let announced: string | null = null
   let renaming: Promise<void> | undefined
   let pruning: Timer | undefined

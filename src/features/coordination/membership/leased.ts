@@ -71,6 +71,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
   const joined = new Set<Running>()
   /** The latest entries of this process, which may join several times. */
   const registrations = new Set<Registration>()
+  /** The name under which this process registers once a newer process has taken its own. */
   let alias: string | undefined
 
   return {
@@ -83,6 +84,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       const [oldest] = registrations
       if (registrations.size > registrationsMax && oldest !== undefined)
         registrations.delete(oldest)
+      /** Another process has registered under the same name. This one stays a member under its alias. */
       function replaced(): void {
         if (!joined.has(member)) return
         alias ??= suffixedName(runtime)

@@ -106,6 +106,7 @@ export function createWriter<State, Event>(
     if (isRefusal(decided)) {
       return { status: 'rolled-back', reason: decided.message, revision: current.revision }
     }
+    // A command without events is stored only if it has the caller's id, which a repeat must find.
     if (decided.length === 0 && !hasOwnId) {
       return { status: 'committed', ...current, position: (await store.lastOf(key)).seq }
     }

@@ -1,5 +1,12 @@
 /**
- * The event store of one aggregate: appends with an expected revision, and reads all keys in one order that never changes.
+ * The event store of one aggregate: appends with an expected revision, and reads all keys in one order that never
+ * changes.
+ *
+ * A row holds one command with all its events, and has three numbers:
+ *
+ * - `revision` counts the commands of its key. A unique index on it detects a concurrent append.
+ * - `seq` is given by the insert. Transactions can commit in another order, so readers cannot follow it.
+ * - `position` is its place in the order of the aggregate. `assignPositions` gives it after the commit, before a read.
  */
 
 import { errorText } from '../../../core/errors/describe-error.ts'

@@ -75,6 +75,7 @@ export function createPublisher<Event>(
   const checkpoint = createCheckpoint(store, topic.name, from)
   let leases: LeaseHolder | undefined
   let following: Promise<void> | undefined
+  /** Removes the publisher's section from the snapshot. */
   let withdraw: (() => void) | undefined
   /** The command that cannot be published, for the report of its failure. */
   let blocker: { readonly key: string; readonly id: string } | undefined
@@ -110,7 +111,7 @@ export function createPublisher<Event>(
 
   async function messagesOf(command: PositionedCommand) {
     const { key, id } = command
-    // Not the position, which a restore gives to another command.
+    // The id must be the same in every attempt. It does not use the position, which a restore gives to another command.
     const digest = runtime.cryptography.hmac(
       new Uint8Array(32),
       JSON.stringify([store.path, key, id]),
@@ -132,7 +133,8 @@ export function createPublisher<Event>(
         await health.watch(topic.sendAll(messages.slice(at, at + sendMax)))
       }
     } catch (error) {
-      if (isPrepared && outcomeOf(error) !== 'invalid') throw error
+      const isOutage = isPrepared && outcomeOf(error) !== 'invalid'
+      if (isOutage) throw error
       if (commands.length === 1) {
         blocker = { key: last.key, id: last.id }
         throw error

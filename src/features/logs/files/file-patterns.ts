@@ -47,14 +47,19 @@ export interface DiscoveryReports {
 /** The limit includes rotated files. Above it, the oldest are skipped. */
 const filesMax = 4_096
 const siblingsMax = 16_384
+/** What rotation appends to a name: `.2`, `-20260131`, and either with `.gz`. It also matches the empty suffix. */
 const numberedSuffix = /(?:\.(\d{1,4})|[.-]\d{4}-?\d\d-?\d\d[\d_-]*)?(?:\.gz)?$/
 const datedSuffix = /^(?:[.-]\d[\d.T_-]*)?(?:\.gz)?$/
+/** `*`, `?`, `[a-z]` and `{one,other}`. */
 const wildcards = /\*+|\?|\[[!^]?(?:\w-\w|[\w.])+\]|\{[^{}/,]*(?:,[^{}/,]*)+\}/g
 
 const escaped = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 const folderOf = (path: string): string => path.slice(0, path.lastIndexOf('/') + 1)
 
-/** Brackets and braces also match themselves, because a name can contain them. */
+/**
+ * Translates a wildcard into a regular expression. Brackets and braces also match themselves, because a name can
+ * contain them.
+ */
 function wildcardSource(wildcard: string): string {
   if (wildcard[0] === '*') return '[^/]*'
   if (wildcard === '?') return '[^/]'
@@ -116,6 +121,7 @@ export function filePatterns(
   /** @param linkTo the followed link of each target. */
   function classify(path: string, linkTo: ReadonlyMap<string, string>): ListedFile {
     const [suffix = '', number = 0] = numberedSuffix.exec(path) ?? []
+    // A higher number is older, and of two files with one number the compressed one is.
     const age = 1 + 2 * Number(number) + Number(path.endsWith('.gz'))
     const stem = path.slice(0, path.length - suffix.length)
     if (suffix !== '' && matches(stem)) return { path, name: stem, role: 'numbered', age }
@@ -147,6 +153,7 @@ export function filePatterns(
     links.set(path, target === undefined ? { id } : { id, target })
   }
 
+  /** Lists the folders of the patterns, and those that followed links lead into, where their targets are rotated. */
   async function listAll(): Promise<ListedFile[]> {
     const patterns = compiled.flatMap(({ followed, rotated }) => [followed, rotated ?? []].flat())
     const paths = new Set((await Promise.all(patterns.map(list))).flat())

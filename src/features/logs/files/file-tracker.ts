@@ -1,8 +1,16 @@
 /**
- * File identity: which file holds which stream, through renames, truncations, copies and compression under any name.
+ * File identity: which file holds which stream, through renames, truncations, copies and compression under any name. A
+ * stream is the content of one log file under all its names. A sibling is a file in the same folder that matches no
+ * pattern: it may continue a stream, but never begins one. None of this needs the store.
  *
- * A stream keeps its file while the inode has all that is known of the stream. When it loses that file, all files around
- * are compared with it by content. A file that matches no stream begins one, if its role allows. None of this needs the store.
+ * A scan lists the files, and assigns them in three steps:
+ *
+ * 1. `claimByInode`: a stream keeps its file while the inode has all that is known of the stream.
+ * 2. `claimSuccessors`: a stream that has lost its file gets the file whose content continues it (`matching.ts`).
+ * 3. `claimRest`: each other file is ignored as a copy, or begins a new stream if its role allows.
+ *
+ * The order matters, because a rotated copy that reached step 3 too early would be collected a second time. Files also
+ * move while they are examined. Any sign of that sets `hasMoved`, and the scan starts again.
  */
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { FileCheckpoint } from '../checkpoints.ts'
@@ -32,7 +40,7 @@ export interface TrackerReports {
   skipped(path: string, reason: string): void
 }
 
-/** A file that holds no stream, in one revision. */
+/** A file that holds no stream. The entry is kept between scans until the file changes, so its content is read once. */
 interface Unclaimed extends Candidate {
   /** Monotonic. */
   readonly seenAtMs: number
@@ -48,9 +56,12 @@ interface Tracking {
   readonly tails: Set<Tail>
   /** Streams of other patterns, which an earlier or another process of this machine collects. They get no sibling. */
   readonly foreign: ReadonlySet<Tail>
-  /** By the wall clock: files that were last written before this had their chance with an earlier collector. */
+  /**
+   * The time of the newest line in the checkpoints. An earlier collector has seen the files that were last written
+   * before it.
+   */
   readonly resumedMs: number
-  /** By id. */
+  /** By the id of the file. */
   unclaimed: Map<string, Unclaimed>
   lastNumber: number
   /** A stream has lost its file, and the siblings have not been searched since. */
@@ -71,6 +82,7 @@ const fileTimeLagMs = 50
 const attemptsMax = 6
 const strayNamesMax = 20
 
+/** Makes `file` the file of the stream, and extends what is known of the stream by what the file shows. */
 function assign(tail: Tail, file: FoundFile, beginning: Beginning = tail.beginning): void {
   Object.assign(tail, { file, fileId: file.id, isMissing: false })
   if (continues(beginning, tail.beginning))
@@ -80,7 +92,10 @@ function assign(tail: Tail, file: FoundFile, beginning: Beginning = tail.beginni
   if (file.role === 'followed' && file.sizeBytes >= tail.checkpoint.position) tail.isDrained = false
 }
 
-/** @returns `false` if the inode holds something else by now, or only a comparison with all streams can tell. */
+/**
+ * Checks that the file with the stream's inode still holds the stream, and assigns it if so.
+ * @returns `false` if the inode holds something else by now, or only a comparison with all streams can tell.
+ */
 async function keepsStream({ files }: Tracking, tail: Tail, file: FoundFile): Promise<boolean> {
   if (file.revision === (tail.file?.revision ?? tail.finished)) {
     assign(tail, file)
@@ -96,6 +111,7 @@ async function keepsStream({ files }: Tracking, tail: Tail, file: FoundFile): Pr
     : files.peek(file, verify))
   if (beginning === false) {
     if (tail.reader?.id === file.id) await files.release(tail)
+    // An open inode cannot have been reused, so the file was truncated.
     if (isOpen && !tail.isCompressed) tail.fileId = ''
     tail.finished = undefined
     return false
@@ -128,6 +144,7 @@ async function claimByInode(tracking: Tracking, found: readonly FoundFile[]): Pr
   return [...byId.values()]
 }
 
+/** Reads what identifies the content of a file, unless an earlier scan has read this revision. */
 async function examine(tracking: Tracking, file: FoundFile): Promise<Unclaimed | undefined> {
   const known = tracking.unclaimed.get(file.id)
   if (known?.file.revision === file.revision) {
@@ -161,6 +178,7 @@ async function byOriginality(files: OpenFiles, candidates: Unclaimed[]): Promise
   )
 }
 
+/** Moves a stream to the file that continues it. */
 async function takeOver(
   { files, foreign }: Tracking,
   candidate: Unclaimed,
@@ -186,6 +204,8 @@ async function claimSuccessors(tracking: Tracking, candidates: Set<Unclaimed>): 
   const lost = [...tracking.tails].filter(({ file }) => file === undefined)
   const ids = new Set(lost.map(({ fileId }) => fileId))
   const paths = new Set(lost.map(({ name }) => name))
+  // A file with the inode of a lost stream is the likeliest successor. One at its old path is the least likely, because
+  // that is usually the new file after a rotation.
   const turnOf = ({ file }: Unclaimed): number => {
     if (paths.has(file.path)) return 2
     return ids.has(file.id) ? 0 : 1
@@ -200,6 +220,7 @@ async function claimSuccessors(tracking: Tracking, candidates: Set<Unclaimed>): 
   }
 }
 
+/** The new stream has no number and no id yet. `numberStreams` gives it those. */
 async function beginStream(tracking: Tracking, candidate: Unclaimed): Promise<Tail> {
   const { file, content, isCompressed } = candidate
   const start = { fileId: '', fingerprint: '', position: 0, lastBytes: '', lastMs: 0 }
@@ -207,7 +228,7 @@ async function beginStream(tracking: Tracking, candidate: Unclaimed): Promise<Ta
   tail.isCompressed = isCompressed
   if (mayBeLive(candidate)) tail.newSinceMs = tracking.previous?.startedMs
   assign(tail, file, content)
-  // From now on a deletion cannot take it away.
+  // This opens the file, so that a deletion cannot take it away.
   await tracking.files.withReader(tail, file, async () => {})
   return tail
 }
@@ -226,45 +247,57 @@ async function claimRest(
   const { files, tails, runtime, resumedMs } = tracking
   const fresh: Tail[] = []
   const strays: Unclaimed[] = []
-  const turnOf = (one: Unclaimed) => (one.file.role === 'sibling' ? 2 : Number(!mayBeLive(one)))
+  // Files that a program may be writing come first, so that the others are recognized as their copies.
+  const turnOf = (one: Unclaimed): number => {
+    if (one.file.role === 'sibling') return 2
+    return mayBeLive(one) ? 0 : 1
+  }
   for (const candidate of [...candidates].sort((a, b) => turnOf(a) - turnOf(b))) {
     const { file, content, seenAtMs } = candidate
+    // Two new logs that have only printed the same banner are not copies of each other.
     const isShort = mayBeLive(candidate) && proofOf(content) === 'none'
     const match = await bestMatch(files, candidate, isShort ? tails : [...tails, ...fresh])
-    tracking.hasMoved ||= match === undecided
-    if (match === undecided) continue
-    const isDoubtful =
-      mayBeLive(candidate) && match?.kind !== 'successor' && match && match.proof !== 'time'
+    if (match === undecided) {
+      tracking.hasMoved = true
+      continue
+    }
+    // Without a common time in it, the file may be a copy or another program's log. Waiting can show which.
+    const isWeakMatch = match !== undefined && match.kind !== 'successor' && match.proof !== 'time'
+    const isDoubtful = isWeakMatch && mayBeLive(candidate)
     const mayWait = !isFlush && runtime.clock.monotonicMs() - seenAtMs < copyGraceMs
     if (isDoubtful && mayWait) continue
     candidate.isSettled = true
+    const predatesCheckpoints = (file.modifiedMs ?? resumedMs) < resumedMs - fileTimeLagMaxMs
     if (match?.kind === 'copy') {
       const reason = `it has only what ${match.tail.name} begins with, and is read when it differs`
       if (isDoubtful) reportSkipped(tracking, candidate, reason)
     } else if (match?.kind === 'successor') {
       tracking.hasMoved ||= match.tail.file !== undefined
       await takeOver(tracking, candidate, match)
-    } else if (file.role === 'sibling') strays.push(candidate)
-    else if (
-      file.role !== 'archived' ||
-      (file.modifiedMs ?? resumedMs) >= resumedMs - fileTimeLagMaxMs
-    ) {
+    } else if (file.role === 'sibling') {
+      strays.push(candidate)
+    } else if (file.role !== 'archived' || !predatesCheckpoints) {
       fresh.push(await beginStream(tracking, candidate))
     }
   }
-  // The older file gets the smaller number.
-  const byAge = ({ file: a }: Tail, { file: b }: Tail) =>
-    (b?.age ?? 0) - (a?.age ?? 0) || (a?.modifiedMs ?? 0) - (b?.modifiedMs ?? 0)
-  for (const tail of fresh.sort(byAge)) {
-    const number = ++tracking.lastNumber
-    const stream = (1e9 - number).toString(36) + runtime.random.id('log-stream').slice(0, 12)
-    tail.checkpoint = { ...tail.checkpoint, number, stream }
-    tails.add(tail)
-  }
+  numberStreams(tracking, fresh)
   for (const { fileId } of tails) tracking.unclaimed.delete(fileId)
   return strays
 }
 
+/** Adds new streams to the tails. The older file gets the smaller number, and so is collected first. */
+function numberStreams(tracking: Tracking, fresh: Tail[]): void {
+  const byAge = ({ file: a }: Tail, { file: b }: Tail) =>
+    (b?.age ?? 0) - (a?.age ?? 0) || (a?.modifiedMs ?? 0) - (b?.modifiedMs ?? 0)
+  for (const tail of fresh.sort(byAge)) {
+    const number = ++tracking.lastNumber
+    // The id of a later stream sorts first, and its random part makes it unique among machines.
+    const stream =
+      (1e9 - number).toString(36) + tracking.runtime.random.id('log-stream').slice(0, 12)
+    tail.checkpoint = { ...tail.checkpoint, number, stream }
+    tracking.tails.add(tail)
+  }
+}
 /**
  * A file that was written and rotated between two scans has no stream, and under a name of its own it looks like any
  * other sibling. It is not collected, but named.
@@ -272,14 +305,16 @@ async function claimRest(
 function reportStrays(tracking: Tracking, strays: readonly Unclaimed[]): void {
   const { previous, resumedMs, tails } = tracking
   const firstLine = ({ fingerprint }: Beginning) => fingerprint.split('\n', 1)[0]
-  const isSuspect = ({ file, content }: Unclaimed): boolean =>
-    (previous === undefined
-      ? resumedMs > 0 && (file.modifiedMs ?? 0) >= resumedMs - fileTimeLagMs
-      : !previous.siblings.has(file.path) &&
-        content.container === undefined &&
-        (file.modifiedMs ?? 0) >= previous.startedMs - fileTimeLagMs) &&
-    (tracking.hasRotated ||
-      [...tails].some(({ beginning }) => firstLine(beginning) === firstLine(content)))
+  function isNew({ file, content }: Unclaimed): boolean {
+    const modifiedMs = file.modifiedMs ?? 0
+    if (previous === undefined) return resumedMs > 0 && modifiedMs >= resumedMs - fileTimeLagMs
+    if (previous.siblings.has(file.path) || content.container !== undefined) return false
+    return modifiedMs >= previous.startedMs - fileTimeLagMs
+  }
+  const beginsLikeStream = ({ content }: Unclaimed): boolean =>
+    [...tails].some(({ beginning }) => firstLine(beginning) === firstLine(content))
+  const isSuspect = (stray: Unclaimed): boolean =>
+    isNew(stray) && (tracking.hasRotated || beginsLikeStream(stray))
   const paths = strays.filter(isSuspect).map(({ file }) => file.path)
   if (paths.length === 0) return
   const more = paths.length > strayNamesMax ? ` and ${paths.length - strayNamesMax} more` : ''
@@ -289,7 +324,7 @@ function reportStrays(tracking: Tracking, strays: readonly Unclaimed[]): void {
   )
 }
 
-/** Sorts out the files that have nothing to compare. */
+/** Returns the files that need a decision, originals first. It omits those that are empty, not text, or settled. */
 async function examineAll(tracking: Tracking, unknown: readonly FoundFile[]) {
   const examined = new Map<string, Unclaimed>()
   for (const file of unknown) {
@@ -333,7 +368,7 @@ export function fileTracker(
     hasRotated: false,
   }
 
-  /** @returns whether it saw the files at rest. */
+  /** @returns `false` if files have moved or a stream has just lost its file, so that the scan must be repeated. */
   async function scanOnce(
     isFlush: boolean,
     isSteady: (found: FoundFile[]) => boolean,
@@ -342,10 +377,13 @@ export function fileTracker(
     const { isSearching, previous } = tracking
     tracking.hasMoved = false
     const held = new Set([...tails].map(({ file }) => file?.path))
+    // A folder can have many siblings, so they are examined only during a search, if they hold a stream, or if they are
+    // new.
     const { files: found, siblings } = await patterns.find(
       (path) => isSearching || held.has(path) || previous?.siblings.has(path) === false,
     )
     const unknown = await claimByInode(tracking, found)
+    // A search that has just begun needs a listing with all siblings.
     if (tracking.isSearching !== isSearching || tracking.hasMoved) return false
     const candidates = await examineAll(tracking, unknown)
     if (isSearching && !tracking.hasMoved) await claimSuccessors(tracking, candidates)
@@ -356,6 +394,7 @@ export function fileTracker(
       const { file, checkpoint } = tail
       if (file?.role === 'followed' && file.sizeBytes <= checkpoint.position)
         tail.newSinceMs = startedMs
+      // In the first scan, an unfinished stream that is no longer at its path was rotated while no collector ran.
       const wasWritten = previous === undefined && !tail.isMissing && !tail.isDrained
       tracking.hasRotated ||= wasWritten && !foreign.has(tail) && file?.path !== tail.name
     }

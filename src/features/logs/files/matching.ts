@@ -1,5 +1,10 @@
 /**
- * Matches a file that holds no stream against the known streams, by content.
+ * Matches a file that holds no stream against the known streams, by content. For each stream that begins alike,
+ * `overlapOf` checks that the two also agree at the stream's checkpoint and at the file's end, and `kindOf` says what
+ * the file is to the stream.
+ *
+ * Both mistakes are costly: a copy that is taken for a new log is collected twice, and a new log that is taken for a
+ * copy is lost. So the rules ask for more circumstantial evidence the weaker the `Proof` of the common beginning is.
  */
 import { beginAlike, type Content, measure, type Proof, proofOf } from './content.ts'
 import type { FoundFile } from './file-patterns.ts'
@@ -36,6 +41,7 @@ type Outcome<Result> = Result | undefined | typeof undecided
 
 const largeBytes = 4_000_000
 
+/** Reads bytes of the candidate, from its known first or last bytes if they cover the range. */
 async function readText(
   files: OpenFiles,
   { file, content: { fingerprint, end } }: Candidate,
@@ -64,6 +70,7 @@ function readOriginal(
   return tail.file && files.peek(tail.file, read)
 }
 
+/** @returns `undefined` if the file and the stream differ somewhere. */
 async function overlapOf(
   files: OpenFiles,
   candidate: Candidate,
@@ -105,10 +112,14 @@ export const mayBeLive = ({ file, isCompressed }: Candidate): boolean =>
 const knownBytes = ({ sizeBytes, checkpoint, beginning }: Tail): number =>
   Math.max(sizeBytes, checkpoint.position, beginning.fingerprint.length)
 
-/** For a stream that has lost its file. */
+/**
+ * Whether a stream that has lost its file goes on in this one. `tail.isMissing` means that an earlier search found no
+ * successor, so a file that appears now is more likely a new log.
+ */
 function succeeds(candidate: Candidate, tail: Tail, overlap: Overlap): boolean {
   const { file } = candidate
   const { sizeBytes, isLonger, proof } = overlap
+  // The file has at least all that was read of the stream.
   const isComplete =
     sizeBytes >= Math.max(tail.checkpoint.position, tail.beginning.fingerprint.length)
   if (file.id === tail.fileId && isComplete && (proof !== 'none' || !tail.isMissing)) return true
@@ -118,6 +129,7 @@ function succeeds(candidate: Candidate, tail: Tail, overlap: Overlap): boolean {
   // Where the end of the stream is known, a longer file only has the same header.
   if (isLonger && (tail.reader?.isCompressed === false || tail.isDrained)) return false
   if (proof === 'length') return !isLonger || !tail.isMissing || file.role !== 'followed'
+  // There is no proof. A shorter file is accepted only if its name shows that rotation made it.
   return isComplete ? !tail.isMissing : file.role !== 'sibling' && !mayBeLive(candidate)
 }
 
@@ -144,6 +156,7 @@ function rankOf({ file }: Candidate, { tail, sizeBytes, kind }: Match): number {
     kind === 'successor',
     kind === 'copy',
   ]
+  // The hints become the lowest bits of the rank, the most important first.
   return hints.reduce((rank, hint) => 2 * rank + Number(hint), commonBytes)
 }
 

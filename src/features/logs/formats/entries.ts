@@ -1,5 +1,11 @@
 /**
- * Entries: the lines that one call of a logger wrote, such as a message with its stack trace.
+ * Groups lines into entries: the lines that one call of a logger wrote, such as a message with its stack trace.
+ *
+ * Unless the user gives `entryStart`, the rules are heuristics (`continuesEntry`). A line continues an entry if it is
+ * blank, is a stack frame, or is indented further than the entry's first line. An unindented line does so only inside a
+ * Python traceback, a Go panic, or an exception's message of several lines, which `OpenEntry.trace` keeps track of.
+ *
+ * A container's file interleaves stdout and stderr, so each of these streams has an open entry of its own.
  */
 import { type Encoding, isWide, strictDecode } from '../../../core/runtime/reading/encoding.ts'
 import { withoutColours } from './colours.ts'
@@ -78,6 +84,7 @@ function narrowEnds(bytes: Uint8Array): number[] {
   let feed = bytes.indexOf(10)
   let carriage = bytes.indexOf(13)
   while (feed >= 0 || carriage >= 0) {
+    // A carriage return ends a line by itself, unless a line feed follows it.
     const isAlone = carriage >= 0 && (feed < 0 || carriage < feed - 1)
     const end = (isAlone ? carriage : feed) + 1
     ends.push(end)
@@ -87,11 +94,21 @@ function narrowEnds(bytes: Uint8Array): number[] {
   return ends
 }
 
+/** A line of a stack trace of Node.js, Java, .NET, PHP, Python or Go, or the closing bracket of a printed object. */
 const frame =
   /^\s*(?:at \S|Caused by: |Suppressed: |\.\.\. \d+ (?:more|common)|---> |--- End of |Stack trace:|\[signal SIG|\[stacktrace\]|#\d+ [/{[]|["\]})]+[,;]? *$|During handling of the above|The above exception was)/
 /** pm2 can put the time before every line. */
 const timedFrame = /^\d{4}-\d\d-\d\d[T ][\d:.]{5,12}(?: ?(?:Z|[+-][\d:]{4,5}))?: {3,}at \S/
 const exception = /^[\w$.]*(?:Error|Exception|Throwable)\b/
+const javaFrame = /^\s+(?:at |\.\.\. )/
+/** The last line of a traceback, such as `KeyError: 'id'`. */
+const pythonError = /^[\w.]+(?::|$)/
+/** What Python prints between two chained tracebacks. */
+const pythonChain = /exception( occurred)?:\s*$/
+const goroutine = /^goroutine \d+ \[/
+const goFunction = /^(?:created by |\S{1,300}\(.{0,300}\)$)/
+
+/** -1 for a blank line. */
 const indentOf = (text: string): number => text.search(/\S/)
 
 /** Also notes which kind of trace the entry is in. */
@@ -103,7 +120,7 @@ function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine, rules: EntryR
   if (rules.entryStart !== undefined) return text.search(rules.entryStart) < 0
   if (frame.test(text) || timedFrame.test(text)) {
     if (text.startsWith('Caused by: ') && hasTime(head)) entry.trace = 'message'
-    else if (entry.trace === 'message' && /^\s+(?:at |\.\.\. )/.test(text)) entry.trace = undefined
+    else if (entry.trace === 'message' && javaFrame.test(text)) entry.trace = undefined
     entry.hasFrames = true
     return true
   }
@@ -112,37 +129,37 @@ function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine, rules: EntryR
     const startsEntry = indent <= 4 && /^ +(?:[A-Z]{4,5}\b|\[?\d)/.test(text) && isStamped(text)
     return !startsEntry && (indent > indentOf(head) || entry.trace !== undefined)
   }
+  return continuesUnindented(entry, text, rules)
+}
+
+function continuesUnindented(entry: OpenEntry, text: string, { isTimed }: EntryRules): boolean {
   const { trace } = entry
+  const head = entry.first.text
   // The message of an exception can have several lines. It ends at the frames, or at a logger's next line.
-  const isMessage =
-    trace === 'message' ||
-    (rules.isTimed && !entry.hasFrames && hasTime(head) && isAboutFailure(head))
-  if (isMessage && text[0] !== '{' && !isStamped(text)) return true
+  const followsFailure = isTimed && !entry.hasFrames && hasTime(head) && isAboutFailure(head)
+  const isInMessage = trace === 'message' || followsFailure
+  if (isInMessage && text[0] !== '{' && !isStamped(text)) return true
+
   entry.trace = undefined
-  if (trace === 'python' && /^[\w.]+(?::|$)/.test(text)) return true
-  if (
-    /^goroutine \d+ \[/.test(text) ||
-    (trace === 'go' && /^(?:created by |\S{1,300}\(.{0,300}\)$)/.test(text))
-  ) {
+  if (trace === 'python' && pythonError.test(text)) return true
+  if (goroutine.test(text) || (trace === 'go' && goFunction.test(text))) {
     entry.trace = 'go'
     return true
   }
-  if (!text.startsWith('Traceback (')) {
-    const isThrown = entry.isOneLine && exception.test(text) && isAboutFailure(head)
-    if (isThrown && hasTime(head)) entry.trace = 'message'
-    return isThrown
+  if (text.startsWith('Traceback (')) {
+    entry.trace = 'python'
+    entry.hasFrames = true
+    return pythonChain.test(entry.text.slice(-40)) || (entry.isOneLine && isAboutFailure(head))
   }
-  entry.trace = 'python'
-  entry.hasFrames = true
-  return (
-    /exception( occurred)?:\s*$/.test(entry.text.slice(-40)) ||
-    (entry.isOneLine && isAboutFailure(head))
-  )
+  const isLoggedException = entry.isOneLine && exception.test(text) && isAboutFailure(head)
+  if (isLoggedException && hasTime(head)) entry.trace = 'message'
+  return isLoggedException
 }
 
+/** Whether a logger has written the line, which then has a time or a level. */
 const isStamped = (text: string): boolean => hasTime(text) || levelOfText(text) !== undefined
 
-/** A logger's line, below which it prints the exception that it was given. */
+/** Whether this is a logger's warning or error in plain text, below which it may print the exception that it was given. */
 function isAboutFailure(head: string): boolean {
   return !exception.test(head) && /warn|error/.test(levelOfText(head) ?? '') && head[0] !== '{'
 }
@@ -171,9 +188,11 @@ export function splitEntries(
   rules: EntryRules = {},
 ): Entry[] {
   const entries: OpenEntry[] = []
+  /** The last entry of each stream. */
   const latest = new Map<string | undefined, OpenEntry>()
   /** The entry that was last added to. */
   let current: OpenEntry | undefined
+  /** After a line of the other stream, an entry can be continued only for `continuationMs`. */
   const isOpenFor = (line: UnwrappedLine, entry: OpenEntry): boolean =>
     entry === current || isSoonAfter(line, entry.last)
   for (const [index, end] of ends.entries()) {
@@ -182,11 +201,9 @@ export function splitEntries(
     const decoded = reader.decode(bytes.subarray(start, end)).replaceAll('\0', '')
     const line = unwrapLine(withoutLineEnd(decoded))
     const entry = latest.get(line.stream)
-    if (
-      entry &&
-      (entry.last.isPartial || isOpenFor(line, entry)) &&
-      continuesEntry(entry, line, rules)
-    ) {
+    const isOpen = entry !== undefined && (entry.last.isPartial || isOpenFor(line, entry))
+    const isContinued = isOpen && continuesEntry(entry, line, rules)
+    if (isContinued) {
       entry.isOneLine &&= entry.last.isPartial === true || indentOf(line.text) < 0
       entry.text += entry.last.isPartial === true ? line.text : `\n${line.text}`
       entry.last = line

@@ -58,6 +58,7 @@ export function otlpExporter(
   })
   const throttle = createExportThrottle(runtime)
   const unfinished = new WeakMap<Batch, Progress>()
+  /** The last request of those that go one at a time. */
   let previous: Promise<unknown> = Promise.resolve()
   let lastWarning = ''
 
@@ -109,6 +110,10 @@ export function otlpExporter(
     }
   }
 
+  /**
+   * Sends the lines in order, in requests that fit the throttle. A request that is refused is halved until the line to
+   * blame is alone, and only that line is dropped.
+   */
   async function send(batch: Batch): Promise<void> {
     if (batch.lines.length === 0) return
     const progress = unfinished.get(batch) ?? { pieces: [batch.lines], throttles: 0 }

@@ -73,6 +73,10 @@ export function composedQueues(
     return inner.publish(queue, { ...message, headers: { ...headers, ...due }, delayMs: partMs })
   }
 
+  /**
+   * Claims the id in a record, publishes, and records the result. `copy` is a random name for this attempt, by which
+   * the receiver tells the message that owns the record from a duplicate (`delivery-filter.ts`).
+   */
   async function publishOnce(
     queue: string,
     { once = 'remembered', digest, ...message }: QueueMessage,

@@ -1,6 +1,13 @@
 /**
  * The relay from an outbox to a service. Unlike a queue, a service can fail or hang on one message and accept the next, so
  * each key has its own backoff, and nothing waits for a batch.
+ *
+ * `scan` lists the table and appends each new row to the lane of its key. Each lane has one `drain`, which is either running or
+ * waiting for the lane's timer, and sends the rows in order. An error of the database, or the loss of the lease, ends the whole
+ * relay, and the next one starts from the table.
+ *
+ * The epoch changes when dead rows return to the outbox. They belong before the rows in the lanes, so the lanes of an older
+ * epoch stop, and are built again.
  */
 
 import { isRefusal, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
@@ -80,8 +87,10 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   const stopped = new AbortController()
   const { signal } = stopped
   const wakes = notifier(timers)
+  /** The rows that are in a lane, by `keyText`. */
   const known = new Set<string>()
   const lanes = new Map<string, Lane>()
+  /** The lanes whose first row has failed. They use `retrySlots`. */
   const failing = new Set<Lane>()
   const running = new Set<Promise<unknown>>()
   const limits = { concurrency: slotsMax, waitingMax: Number.POSITIVE_INFINITY }
@@ -101,7 +110,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   const outage = trackOutage(node, { ...outageOptions, failedEvent: 'outboxDeliveryFailed' })
   const fullWindow = trackOutage(node, { ...outageOptions, failedEvent: 'outboxBlocked' })
 
-  /** A lane that has ended never resumes, so this stays false even if the lease is renewed late. */
+  /** Once false, it stays false even if the lease is renewed late, because the lanes that have stopped would not resume. */
   function isActive(): boolean {
     if (!signal.aborted && !options.isHeld())
       stopped.abort(new UnavailableError('its lease expired'))

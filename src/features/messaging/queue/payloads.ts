@@ -1,6 +1,16 @@
 /**
- * Serialization of payloads, with schema, codec and version. Each message names the form of its payload in a header, and a
- * consumer returns what it cannot read to the queue. So old and new processes run side by side during a rolling deploy.
+ * Serialization of the payloads of queues and topics, with schema, codec and version.
+ *
+ * Each message names the form of its payload in a header, and a consumer returns what it cannot read to the queue. So
+ * old and new processes run side by side during a rolling deploy. The forms, for version 2:
+ *
+ * - `2`: JSON, or the output of a byte codec such as Avro.
+ * - `2+codec`: JSON that a value codec has changed, which a process without the codec must not read.
+ * - `2+bytes`: the output of a byte codec inside a JSON string. It occurs only in outbox rows, and the relay unwraps
+ *   it.
+ *
+ * Schemas and byte codecs may be asynchronous, but rarely are. To save a promise for each message, the functions here
+ * return one only if the schema or codec does.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -36,7 +46,7 @@ import { createPaging } from '../dispatch/body-pages.ts'
 
 /** Holds the form of the payload: its version, and `+codec` if a codec has changed it. Absent: `1`. */
 export const versionHeader = 'holdfast-version'
-/** Processes without a codec take it for an unknown version. */
+/** A process without a codec takes a form with this mark for an unknown version. */
 const codecMark = '+codec'
 /** Only in the rows of an outbox: the payload is the body of a byte codec, as a JSON string. */
 const bytesMark = '+bytes'
@@ -110,8 +120,9 @@ const versionOf = (message: EncodedMessage): string =>
   needsCodec(message) ? formOf(message).slice(0, -codecMark.length) : formOf(message)
 
 /**
- * Covers the key and the payload. Headers and delays may differ between the attempts of one `send`. So may annotations that
- * only name a type: release 0.6 sends the same `Date` without one.
+ * The digest that tells a repeated `send` from another message with the same id. It covers the key and the payload. It
+ * omits headers and delays, which may differ between attempts, and annotations that only name a type, because release
+ * 0.6 sends the same `Date` without one.
  */
 export function digestOf(message: EncodedMessage & Pick<QueueMessage, 'key'>): number {
   const { text, types } = splitTypes(message.body)
@@ -127,12 +138,12 @@ export function createPayloads<Payload>(
   const { codec } = options
   const subject = `payload of ${owner}`
   if (isByteCodec(codec)) {
-    const json = jsonEncoders(subject, { ...options, codec: undefined })
+    const withoutCodec = { ...options, codec: undefined }
+    const json = jsonEncoders(subject, withoutCodec)
+    const parse = (body: string) => readBytes(subject, codec, body)
     return {
       ...byteEncoders(subject, json, codec, options),
-      ...decoders(owner, { ...options, codec: undefined }, (body) =>
-        readBytes(subject, codec, body),
-      ),
+      ...decoders(owner, withoutCodec, parse),
     }
   }
   const jsonOptions = { ...options, codec }
@@ -175,7 +186,7 @@ function jsonEncoders(subject: string, options: VersionedOptions<unknown>): Enco
         const parsed = parseMaybeAsync(schema, codec ? codec.decode(json) : json, subject)
         return { body, checking: parsed instanceof Promise ? parsed : undefined }
       } catch (error) {
-        // If the encoding is to blame, this throws the same with advice.
+        // If the value was valid until JSON changed it, the checked encoder throws a better error, which says how.
         catchRejection(encodeChecked(payload), () => {})
         throw error
       }
@@ -184,6 +195,7 @@ function jsonEncoders(subject: string, options: VersionedOptions<unknown>): Enco
       const { text, types } = splitTypes(annotated)
       if (types === undefined) return annotated
       const shared = `${subject}, which other programs read as JSON,`
+      // Both calls only check: that plain JSON loses no part, and that the schema accepts it.
       jsonForOthers(shared, parseValue(annotated))
       const parsed = parseMaybeAsync(schema, JSON.parse(text), shared)
       return parsed instanceof Promise ? parsed.then(() => text) : text
@@ -195,6 +207,7 @@ function jsonEncoders(subject: string, options: VersionedOptions<unknown>): Enco
   }
 }
 
+/** @param json the encoders without the codec, for an outbox row when the codec is asynchronous. */
 function byteEncoders(
   subject: string,
   json: Encoders,
@@ -203,7 +216,7 @@ function byteEncoders(
 ): Encoders {
   const { plainForm } = json
 
-  /** The schema comes first, because it names the faulty field. */
+  /** Validates before it serializes, because the schema's error names the faulty field and the codec's may not. */
   function serialize(payload: unknown) {
     requireAwaited(subject, payload)
     const parsed = parseMaybeAsync(schema, payload, subject)
@@ -246,6 +259,10 @@ function decoders<Payload>(
   const lacksCodec = (message: EncodedMessage): boolean =>
     codec === undefined && needsCodec(message)
 
+  /**
+   * Marks a permanent failure for `isUnreadable`. A temporary one is returned unchanged, so that the message is
+   * retried.
+   */
   function toDecodeError({ id }: EncodedMessage, cause: unknown): unknown {
     const code = isHoldfastError(cause) ? cause.code : undefined
     // An asynchronous schema or codec may have called something that is unavailable for now.
@@ -302,7 +319,10 @@ export function requireAwaited(subject: string, payload: unknown): void {
   throw new InvalidArgumentError(`${subject} is a promise; expected its value: await it`)
 }
 
-/** Encodes all within the call. A promise only if a schema returns one. */
+/**
+ * Encodes every payload before it returns, so the caller may change them afterwards. The result is a promise only if a
+ * schema or codec returns one.
+ */
 export function encodeAll(
   payloads: Payloads<unknown>,
   messages: readonly { readonly payload: unknown }[],

@@ -1,5 +1,11 @@
 /**
  * A member of a consumer group. From `start()` until `stop()`, it works on each partition that is assigned to it.
+ *
+ * It joins in `start()`, or in the background if the store is unavailable then. It leaves the group for a while if it
+ * meets a message that it cannot read, so that a newer process gets the partition (`handOver`).
+ *
+ * A stop has two signals. `stopping` makes it leave the group, which waits for the running handlers. `halted` follows
+ * when they have finished or `drainMs` has passed, and aborts those that are still running.
  */
 
 import { requireInteger } from '../../../core/options/arguments.ts'
@@ -34,6 +40,7 @@ export function createGroupConsumer<Payload>(
   const lifecycle = createLifecycle(task, { drain })
   const leaving = new AbortController()
   const stopping = leaving.signal
+  /** Settles when the group has been left for good. */
   let left: Promise<unknown> | undefined
   const outageOptions = { task, fields: { queue: label }, responseTimeoutMs, signal: stopping }
   const groupOutage = trackOutage(log.node, outageOptions)
@@ -41,11 +48,13 @@ export function createGroupConsumer<Payload>(
   const halted = new AbortController()
   let membership: Membership | undefined
   let isHandingOver = false
+  /** The consumer of the dead letters that are sent back to this group. */
   let redriveConsumer = typeof resourceSource === 'function' ? undefined : resourceSource.letters
   let removeSnapshot = (): void => {}
 
   /** From when a new group with `start: 'newest'` must get every message, however late it is created. */
   let askedAtMs = clock.monotonicMs()
+  /** The consumer was defined after `node.start()`, so no caller awaits its start. */
   let isLate = false
 
   /** @param isAwaited the user sends nothing that the group must get until this has resolved. */

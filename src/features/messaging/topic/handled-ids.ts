@@ -4,6 +4,9 @@
  *
  * A repeat is a message that was stored within ten minutes of the first with its id, key and payload. Both times are the log's, so neither
  * the volume nor the time of reading changes the result.
+ *
+ * A snapshot is a stack of layers, each with the ids that one `save` has added. A layer is split into parts by the hash of the id,
+ * and a part is loaded when the first entry needs it.
  */
 import type { LogEntry, LogStore, Position, StoredEntry } from '../../../core/ports/log-store.ts'
 import { sizeOfMessage } from '../../../core/primitives/calls/read-ahead.ts'
@@ -88,7 +91,9 @@ export class HandledIds {
   readonly #layers: Layer[]
   /** The ids that are in no layer, and the size of their entries. */
   #own = { times: new IdTimes(windowMs), count: 0, size: 0 }
+  /** An entry up to this time was read back without its own window, and so may itself have been a repeat. */
   #unsureUntilMs: number
+  /** The time of the newest entry. */
   #lastMs: number
   /** Each entry is looked up and then added, and is hashed only once. */
   #lastIdentified = { position: '', identity: '' }

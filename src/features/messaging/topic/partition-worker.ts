@@ -1,6 +1,9 @@
 /**
  * Processes each partition's messages sequentially, and commits the checkpoint behind them. Partitions run concurrently, up to
  * `concurrency`.
+ *
+ * Two signals end the work on a partition. After `revoked`, no further message begins, but the current one finishes and the
+ * checkpoint is committed. After `lost`, another consumer may have the partition, so the running handler is aborted too.
  */
 
 import { UnavailableError } from '../../../core/errors/errors.ts'

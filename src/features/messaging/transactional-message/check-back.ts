@@ -1,6 +1,10 @@
 /**
  * The check-back of half messages. After the sender's timeout, any process determines the outcome of its work, and sends or
  * drops the message. The evidence is a commit marker in SQL, or the result of the user's function.
+ *
+ * A half message is one that is stored before its local transaction runs, and is not yet sent. It is a decision, so one process
+ * owns it at a time. It goes from undecided to committed (`isCommitted`) or rolled back, and is settled once it is sent or dropped.
+ * If it cannot be decided or delivered, it is parked with a `reason` until an operator redrives it.
  */
 
 import { errorFields, errorText } from '../../../core/errors/describe-error.ts'

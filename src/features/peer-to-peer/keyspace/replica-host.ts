@@ -118,8 +118,10 @@ async function createHost(
   })
   let isClosed = false
   let lastId = 0
+  /** For each shard, whether the file says that its replica is ready. The machine says so earlier. */
   const isStoredReady = machines.map((machine) => machine.status().isReady)
 
+  /** Writes a machine's changes to the file until that succeeds, and then tells the machine. */
   async function store(shard: number, stored: Stored): Promise<void> {
     while (!isClosed) {
       try {

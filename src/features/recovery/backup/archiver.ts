@@ -1,9 +1,17 @@
 /**
- * The archiver runs in the process that holds the lease. It ships the log, takes base backups, verifies each with a restore
- * drill, and deletes expired generations. All its state is in the archive, so it may be killed at any time.
+ * The archiver runs in the process that holds the lease. All that it must remember is in the archive, so it may be
+ * killed at any time. A generation is one base backup and the log that follows it.
  *
- * A generation ships its log until the next one is complete, so there is no gap between them. After a failover, it gets that
- * log from the new primary.
+ * Three loops run side by side, and share `current`, the newest complete generation:
+ *
+ * - `shipContinuously` uploads the new log of `current`.
+ * - `maintain` takes a base backup when one is due, verifies it with a restore drill, and deletes expired generations.
+ *   Only this loop replaces `current`, so the others check after each `await` that their generation is still the
+ *   current one.
+ * - `checkContinuously` checks that `current` is intact in the archive, and makes a base backup due if it is not.
+ *
+ * A generation ships its log until the next one is complete, so there is no gap between them. After a failover, it gets
+ * that log from the new primary.
  */
 
 import { CorruptDataError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
@@ -47,6 +55,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   const { node, settings, status, archive, engine } = backup
   const { name, everyMs, logEveryMs, retainMs } = settings
   const { clock, timers, random } = node.runtime
+  /** Aborts when the log cannot be continued. The caller then starts a new archiver, which reads the archive afresh. */
   const broken = new AbortController()
   const signal = anySignal([stopping, broken.signal])
   const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
@@ -57,6 +66,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   /** The generations that were found damaged since the drills last passed. */
   let damagedInRow = 0
   const maintenance = notifier(timers)
+  /** The archive has every commit before this time. */
   let archivedMs: number | undefined
 
   /** Also called while nothing is shipped, so that an alert on the lag fires. */
@@ -65,6 +75,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - archivedMs), { name })
   }
 
+  /** Runs a step and reports its result to the status. @returns whether it succeeded. */
   async function attempt(step: Step, work: () => Promise<unknown>): Promise<boolean> {
     try {
       signal.throwIfAborted()
@@ -77,6 +88,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     }
   }
 
+  /** Makes the archive's newest generation the current one, if the database still has the log that continues it. */
   async function resume(): Promise<void> {
     const last = await readNewest(backup)
     const end = last?.end
@@ -156,6 +168,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     const previous = current
     try {
       const { sinceMs, facts, pieces } = await uploadBaseAndLog(number, follower, shipper)
+      // Before the manifest completes the generation, both its log and that of the previous one must reach its start.
       while ((await shipper.ship()) < sinceMs) await sleep(timers, 5, { signal })
       await ship()
       if ((await engine.identify()).branch !== source.branch) {
@@ -187,9 +200,15 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     await previous?.close()
     await ship()
     await attempt('retention', () => clearBefore(number))
+    await reportGap()
+  }
+
+  /** Reports a time before the current generation to which no restore is possible. */
+  async function reportGap(): Promise<void> {
     const gap = (await backup.refreshStatus()).find(({ beforeMs }) => beforeMs === current?.sinceMs)
     if (gap === undefined) return
-    const [after, before] = [gap.afterMs, gap.beforeMs].map(formatTime)
+    const after = formatTime(gap.afterMs)
+    const before = formatTime(gap.beforeMs)
     node.observer.event('backupInterrupted', { name, after, before })
   }
 
@@ -232,7 +251,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     }
   }
 
-  /** The log is left to drills and `wait()`, because its listing is long. */
+  /** Checks the base backup. The log is left to drills and `wait()`, because its listing is long. */
   async function checkCurrent(): Promise<void> {
     const checked = current
     if (checked === undefined || isDamaged) return

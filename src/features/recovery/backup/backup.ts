@@ -153,10 +153,13 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
   const openLazily = openOnce(async () =>
     (await import('./open-backup.ts')).openBackup(node, settings, status),
   )
+  /** The loop of `run`, once the node has started. */
   let running: Promise<void> | undefined
+  /** The epoch of the last restore in this process. */
   let epochMs = 0
   let isDrilling = false
 
+  /** Runs the work of a public method. An abort becomes a `CancelledError`, unless the work may have taken effect. */
   async function call<Result>(
     waiting: Waiting | undefined,
     work: (open: OpenBackup, signal: AbortSignal) => Promise<Result>,
@@ -175,6 +178,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
     }
   }
 
+  /** Competes for the lease and runs the archiver under it, again and again until the backup is closed. */
   async function run(): Promise<void> {
     const { signal } = lifecycle
     const cleanups = [
@@ -200,7 +204,9 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
     checkOptionNames(node, `verify() of ${subject}`, options, verifyNames)
     const atMs = parseTargetTime(options?.at)
     const { compare } = options ?? {}
-    if (compare !== undefined && compare !== false && (compare !== true || atMs !== undefined)) {
+    const isOff = compare === undefined || compare === false
+    const isValid = isOff || (compare === true && atMs === undefined)
+    if (!isValid) {
       throw new InvalidArgumentError(
         `compare is ${shownValue(compare)}; expected false, or true without at`,
       )
@@ -209,10 +215,8 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
       const shouldCompare = atMs === undefined && compare !== false
       // A node that was not started may be verifying the archive of a database that is gone.
       if (shouldCompare && running) await open.refuseFormerPrimary(signal)
-      return (
-        (shouldCompare && (await open.compare(signal, compare === true))) ||
-        open.drill(atMs, signal)
-      )
+      const compared = shouldCompare && (await open.compare(signal, compare === true))
+      return compared || open.drill(atMs, signal)
     })
   }
 

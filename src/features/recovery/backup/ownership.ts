@@ -172,8 +172,10 @@ export const archiveInUseError = ({ archive }: ArchiveContext): Error =>
   )
 
 /**
- * Call this before starting a generation or continuing one on another server, and call the returned function before writing its manifest.
- * @throws {ConfigurationError} from either call, if another database is shipping its log.
+ * Makes sure that no other database is shipping its log to the archive. If the newest log is another's, it must stay
+ * unchanged for `quietMs`. Call this before starting a generation or continuing one on another server.
+ * @returns a function that checks again, to call before the manifest is written.
+ * @throws {ConfigurationError} from either call.
  */
 export async function requireSoleSource(
   context: ArchiveContext,

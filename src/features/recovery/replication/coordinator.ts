@@ -50,11 +50,14 @@ export function createCoordinator(
 
   async function act({ statuses, term, primary, vacantMs }: ClusterView): Promise<void> {
     const beganMs = clock.monotonicMs()
-    const isDue = (term === 0 || vacantMs >= group.ttlMs) && beganMs - electedMs >= group.ttlMs
-    if (primary === undefined && !isDue) return release()
+    const isVacant = term === 0 || vacantMs >= group.ttlMs
+    const isElectionDue = isVacant && beganMs - electedMs >= group.ttlMs
+    // A process that still reaches the primary gets `ttlMs` to take the lease.
+    if (primary === undefined && !isElectionDue) return release()
     if (!held?.isHeld()) held = await outage.watch(lease.tryAcquire(group.name))
     if (isClosed) return release()
-    if (held === undefined || clock.monotonicMs() - beganMs > group.ttlMs) return
+    const isViewOutdated = clock.monotonicMs() - beganMs > group.ttlMs
+    if (held === undefined || isViewOutdated) return
     if (primary !== undefined) {
       await Promise.all(statuses.map((status) => repair(status, primary).catch(report)))
       return
@@ -93,7 +96,11 @@ export function createCoordinator(
   }
 }
 
-/** Takes one server a step towards following the primary. */
+/**
+ * Returns a function that takes one server a step towards following the primary. A former primary is fenced. A standby
+ * first joins, and confirms once its log has reached the primary's term. A server whose log has diverged needs a
+ * rewind.
+ */
 function createRepairer(
   node: HoldfastNode,
   group: ServerGroup,
@@ -129,10 +136,9 @@ function createRepairer(
       if (role === 'primary' || promisedTerm < term) await group.server(name).fence(term)
       return onDiverged(name, primary)
     }
-    if (
-      promisedTerm === term &&
-      status.following === (logTerm === term ? 'confirming' : 'joining')
-    ) {
+    const wanted = logTerm === term ? 'confirming' : 'joining'
+    if (promisedTerm === term && status.following === wanted) {
+      // A joining standby that makes no progress cannot apply the primary's log.
       if (logTerm < term && hasStalled(status)) onDiverged(name, primary)
       return
     }
@@ -152,6 +158,7 @@ function createRejoiner(
   { runtime, observer }: HoldfastNode,
   group: ServerGroup,
 ): (server: string, primary: ServerStatus) => void {
+  /** For each server, when the next attempt in this term is due. `Infinity` while one is running. */
   const dueMs = new Map<string, { readonly term: number; readonly atMs: number }>()
 
   return (server, primary) => {

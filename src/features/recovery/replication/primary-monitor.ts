@@ -47,10 +47,16 @@ export class PrimaryMonitor<Tx> {
   /** By server, from its last response: a failed primary cannot be asked. */
   readonly #logicalSlots = new Map<string, readonly string[]>()
   readonly #wake: Notifier
+  /** Notified after each poll. */
   readonly #rounds = subscribers()
   readonly #stopping = new AbortController()
   #opening: Promise<void> | undefined
+  /**
+   * The newest term that was ever seen. It never falls, so a former primary is not trusted when newer servers fall
+   * silent.
+   */
   #term = 0
+  /** Since when that term has had no primary. */
   #vacantSinceMs: number | undefined
   #unusableSinceMs: number | undefined
 
@@ -117,8 +123,8 @@ export class PrimaryMonitor<Tx> {
     const { statuses } = await this.poll()
     const { name, names } = this.#group
     const primary = findPrimary(this.#group, statuses, Math.max(this.#term, newestTerm(statuses)))
-    if (primary?.name === server && names.length - statuses.length < votesNeeded(this.#group))
-      return
+    const silentCouldElect = names.length - statuses.length >= votesNeeded(this.#group)
+    if (primary?.name === server && !silentCouldElect) return
     throw new UnavailableError(
       `the ${statuses.length} of ${names.length} servers of "${name}" that answer do not confirm "${server}" as the primary`,
     )
@@ -155,7 +161,8 @@ export class PrimaryMonitor<Tx> {
     if (primary !== undefined) this.#checkStandbys(statuses, primary)
     this.isUsable = primary !== undefined && primary.confirming >= this.#group.confirmedBy
     this.#unusableSinceMs = this.isUsable ? undefined : (this.#unusableSinceMs ?? nowMs)
-    if (nowMs - (this.#unusableSinceMs ?? nowMs) >= this.#group.ttlMs) this.route?.abort()
+    const unusableMs = nowMs - (this.#unusableSinceMs ?? nowMs)
+    if (unusableMs >= this.#group.ttlMs) this.route?.abort()
     if (primary !== undefined && term !== this.route?.term) this.#moveTo(primary)
     this.#rounds.notify()
     const vacantMs = nowMs - (this.#vacantSinceMs ?? nowMs)
@@ -200,7 +207,8 @@ function createStatusPoller(
     async function poll(server: string): Promise<void> {
       try {
         responses.push(await group.server(server).status())
-        if (silent.delete(server)) observer.event('serverFound', { name: group.name, server })
+        const wasSilent = silent.delete(server)
+        if (wasSilent) observer.event('serverFound', { name: group.name, server })
       } catch (error) {
         if (outcomeOf(error) === 'invalid') configErrors.push(error)
         if (silent.has(server) || signal.aborted) return
@@ -216,6 +224,7 @@ function createStatusPoller(
     const best = mostAdvanced(responses)
     const statuses = responses.filter(({ system }) => system === best?.system)
     const primaries = responses.filter(({ role }) => role !== 'standby')
+    // Before the first term, nothing tells which of two primaries is the right one.
     const isAmbiguous = best?.logTerm === 0 && primaries.length > 1
     if (isAmbiguous || statuses.length < responses.length) {
       const message = `the servers of "${group.name}" are separate databases; expected one primary and its streaming standbys`

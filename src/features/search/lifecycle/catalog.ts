@@ -1,5 +1,9 @@
 /**
- * This process's view of the generations of an index, and their open shards.
+ * This process's view of the generations of an index (`generations.ts`), and their open shards. The generations are
+ * stored in registers, small versioned documents in an index of their own.
+ *
+ * Nothing notifies a process of a change. Instead each use states how old a view may be, and whoever changes a
+ * generation waits out those ages (`viewAgeMaxMs`, `writeViewAgeMaxMs`) before it relies on all processes knowing.
  */
 import {
   CapabilityMissingError,
@@ -72,10 +76,12 @@ export function createCatalog(context: IndexContext): Catalog {
   const { shardsOf, closeExcept } = createOpenShards(context)
   const lists = new Map<string, Registers>()
   let latest: View | undefined
+  /** The newest read in flight, which callers share if it is recent enough for them. */
   let reading: { readonly atMs: number; readonly view: Promise<View> } | undefined
+  /** Reads are numbered, so that one which ends late does not replace the view of a newer one. */
   const turns = { begun: 0, ended: 0 }
+  /** The last view whose layout `usable` has checked. */
   let checked: View | undefined
-
   function read(ageMs: number): Promise<View> {
     const nowMs = clock.monotonicMs()
     if (latest !== undefined && nowMs - latest.readAtMs < ageMs) return Promise.resolve(latest)
@@ -103,14 +109,14 @@ export function createCatalog(context: IndexContext): Catalog {
 
   async function announce({ generations, live }: View): Promise<void> {
     const earlier = generations.find((one) => one.number === number)
-    // Its record is needed until it has been dropped.
+    // The same number can be built again only after it has been dropped, which needs its record.
     if (earlier !== undefined && earlier.phase !== 'dropped') return
     const isFirst = number === 1 && generations.length === 0
     const attempt = isFirst ? 0 : (earlier?.attempt ?? 0) + 1
     const own: Generation = { number, attempt, phase: 'filling', layout }
     await createStored(context, own)
+    // An index that only has generation 1 needs no records. They are written for all once there is a second generation.
     if (isFirst) return
-    // The first generation has had no record so far.
     for (const generation of [...live, own]) await registers.write(toRecord(generation))
   }
 
@@ -169,6 +175,10 @@ async function readView(context: IndexContext, state: Registers, readAtMs: numbe
   return { readAtMs, generations, live, isReader, followed, own, serving, registers }
 }
 
+/**
+ * Returns generation 1 if the engine has an index under the user's own name. A driver that cannot tell is assumed to
+ * have it.
+ */
 async function findUnrecorded({ store, name, layout }: IndexContext): Promise<Generation[]> {
   const text = store.layoutOf
     ? await store.layoutOf(name)

@@ -41,7 +41,9 @@ export function startFiller(context: IndexContext, catalog: Catalog, fill: FillS
   const { node, name: index, stopping } = context
   const { clock, timers, random } = node.runtime
   const wake = notifier(timers)
+  /** This process's name in the stored progress. */
   let holder: string | undefined
+  /** The last version of the progress, and when this process first saw it. */
   let seen = { version: 0, atMs: 0 }
 
   function isHeldByAnother(view: View, own: Generation): boolean {
@@ -91,8 +93,10 @@ export function startFiller(context: IndexContext, catalog: Catalog, fill: FillS
     return true
   }
 
+  /** A step has stored something, or has failed and may have, so the next one reads the catalog again. */
   let isViewOutdated = false
   let hasView = false
+  // Each run returns the pause before the next one. `Infinity` waits for the next view.
   startLoop(context, { task: 'the fill', wake, isLongRunning: true }, async () => {
     if (!hasView) return Number.POSITIVE_INFINITY
     const view = isViewOutdated ? await catalog.read(0) : catalog.latest

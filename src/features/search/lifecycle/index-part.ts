@@ -58,6 +58,7 @@ export function createIndexPart(
   const stopping = anySignal([lifecycle.stopping, windingDown.signal])
   const owner = { node, calls, stopping, signal: lifecycle.signal }
   const enqueue = createWriteQueue(name)
+  /** The last `drop()` of the whole index. A later call opens the index again, but only after that has ended. */
   let dropping: Promise<unknown> | undefined
   const opened = openOnce(() =>
     withoutContext(runtime.timers, async () => {

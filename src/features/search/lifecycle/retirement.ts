@@ -1,8 +1,9 @@
 /**
  * Drops the generations that no process uses: the old one after a deploy, and the new one after a rollback.
  *
- * While there are several, each process keeps changing a register of the ones that it needs. Another process times how long that has
- * stood still, so no clocks are compared.
+ * While there are several, each process sends heartbeats for those that it needs, by rewriting a register. Another
+ * process measures on its own clock how long that register has not changed, so no clocks are compared. An unused
+ * generation is first retired, and dropped only when no process can have a view in which it is live.
  */
 import { errorText } from '../../../core/errors/describe-error.ts'
 import {
@@ -43,6 +44,7 @@ export function createRetirement(context: IndexContext, catalog: Catalog) {
     heartbeatDueMs = clock.monotonicMs() + heartbeatMs
   }
 
+  /** For how long neither the generation, its heartbeat nor the phase of this process's own generation has changed. */
   function measureUnchangedMs(view: View, generation: Generation): number {
     const { number, attempt, phase } = generation
     const heartbeat = view.registers.get(registerId('used', generation))?.version

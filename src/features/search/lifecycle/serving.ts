@@ -37,11 +37,16 @@ function findMissingField(
 
 /** Whether the serving generation follows a table, and has not had all its rows yet. */
 function isInFirstFill({ source }: IndexContext, view: View, serving: Generation): boolean {
-  if (serving !== (view.isReader ? view.followed : source && view.own)) return false
+  const followsTable = view.isReader ? serving === view.followed : source && serving === view.own
+  if (!followsTable) return false
   const { step = 'copy', cursor } = progressOf(view, serving) ?? {}
   return step === 'copy' && (cursor === undefined || Object(cursor).isFirst === true)
 }
 
+/**
+ * The first view may be seconds old, so this neither sleeps nor fails before it has read a fresh one. Nor does
+ * `awaitFields`.
+ */
 async function awaitFirstFill(
   { context, catalog }: OpenIndex,
   signal: AbortSignal | undefined,

@@ -38,6 +38,7 @@ export function createWriteQueue(
   let admitted = 0
   let running = 0
 
+  /** A write has ended, and passes its place to the oldest one that waits. */
   function admitNext(): void {
     const admit = waiting.get(admitted)
     if (admit === undefined) {
@@ -83,6 +84,10 @@ export function createWriter(
       return lenientContent(context, generation, id, encoded)
     }
 
+    /**
+     * The view is refreshed after each write, so a generation that has just been announced gets this write too.
+     * @returns the highest version that a generation has in place of this one.
+     */
     async function applyToAll(version: number): Promise<number | undefined> {
       const written: string[] = []
       let newest: number | undefined

@@ -1,7 +1,12 @@
 /**
- * Query then fetch: a search in three rounds. All shards give their statistics; those that can match give their best ids
- * with scores; only the documents of the merged page are fetched. A relaxed search repeats the second round with fewer
- * conditions, and puts its hits behind those that have all words.
+ * Query then fetch: a search in three rounds. All shards give their statistics; those that can match give their best
+ * ids with scores; only the documents of the merged page are fetched.
+ *
+ * A full match has all words of the query. If there are too few, the search is relaxed: the second round is repeated
+ * for partial matches, which rank behind all full ones.
+ *
+ * The first page fixes the ranking and whether the search is relaxed. The cursor carries both, so that later pages
+ * continue the same order.
  */
 import { CapabilityMissingError } from '../../../core/errors/errors.ts'
 import type {
@@ -57,7 +62,7 @@ interface Matches {
   readonly ranked: readonly Match[]
   readonly answers: readonly ShardAnswer[]
   readonly total: number
-  /** As in the cursor. */
+  /** How many of the rarest words supply the candidates of a relaxed search. 0 if it is not relaxed. */
   readonly candidateCount: number
 }
 
@@ -123,12 +128,15 @@ export async function queryThenFetch(
   }
 }
 
+/** Returns the full matches, followed by partial ones if the search is relaxed. */
 async function bestMatches(search: Search, limit: number): Promise<Matches> {
   const { conditions, cursor, sort } = search.request
+  const isFirstPage = cursor === undefined
   if (cursor?.candidateCount === 0) return queryShards(search, conditions, limit, cursor.after)
+  // The relaxed query finds the full matches too, so every page needs all their ids to tell the two kinds apart.
   const fullLimit = Math.max(limit, cursor ? laterFullMatchesMax : enoughMatches)
   const full = await queryShards(search, conditions, fullLimit)
-  if (cursor === undefined && (await hasEnough(search, full))) return full
+  if (isFirstPage && (await hasEnough(search, full))) return full
 
   const after = cursor?.isPartial ? cursor.after : undefined
   async function queryRelaxed(candidateCount: number): Promise<Matches> {
@@ -139,9 +147,9 @@ async function bestMatches(search: Search, limit: number): Promise<Matches> {
   const { length } = search.words
   let some = await queryRelaxed(cursor?.candidateCount ?? candidateCountOf(search.totals))
   // The filters may exclude the documents of the rarer words.
-  if (cursor === undefined && some.candidateCount < length && !(await hasEnough(search, some)))
-    some = await queryRelaxed(length)
-  if (cursor === undefined && some.total <= full.total) return full
+  const mayWiden = isFirstPage && some.candidateCount < length
+  if (mayWiden && !(await hasEnough(search, some))) some = await queryRelaxed(length)
+  if (isFirstPage && some.total <= full.total) return full
 
   const fullIds = new Set(full.ranked.map(({ hit }) => hit.id))
   const isAhead = ({ hit }: Match): boolean =>
@@ -154,11 +162,15 @@ async function bestMatches(search: Search, limit: number): Promise<Matches> {
   return { ...some, ranked }
 }
 
-/** Filters count only if they leave no match, so that a filter finds as many documents as its facet has counted. */
+/**
+ * Whether the search need not be relaxed. Matches are counted without the filters, unless those leave none. Otherwise
+ * choosing a facet could relax the search, and find more documents than the facet has counted.
+ */
 async function hasEnough(search: Search, { conditions, total }: Matches): Promise<boolean> {
   const { equal, ranges, anyOf = [], ...text } = conditions
   const hasFilters = equal.length + ranges.length + anyOf.length > 0
-  if (total === 0 || total >= enoughMatches || !hasFilters) return total >= enoughMatches
+  if (total >= enoughMatches) return true
+  if (total === 0 || !hasFilters) return false
   const counting = { ...search, request: { ...search.request, sort: [], facets: [] } }
   const unfiltered = { ...text, optionalWords: [], equal: [], ranges: [] }
   return (await queryShards(counting, unfiltered, 0)).total >= enoughMatches
@@ -178,6 +190,7 @@ async function queryShards(
     ...conditions,
     ranking,
     sort,
+    // A single shard can send the documents of a small page at once, which saves the third round.
     wantsBodies: isAlone && limit <= 2 * Math.max(enoughMatches, request.limit),
     facets,
     facetValuesMax: isAlone ? request.facetLimit : shardFacetValuesMax,
@@ -211,7 +224,10 @@ function possibleShards(search: Search, conditions: SearchConditions): readonly 
   })
 }
 
-/** A partial match can have a higher BM25 score than a full one, but must not show one. */
+/**
+ * A partial match can have a higher BM25 score than a full one. Full matches get a bonus, so that scores fall with the
+ * rank.
+ */
 function raiseFullMatches(page: readonly Match[], ranked: readonly Match[]): readonly Match[] {
   const bonus = ranked.find(({ isPartial }) => isPartial)?.hit.score ?? 0
   return page.map(({ set, hit, isPartial }) => ({

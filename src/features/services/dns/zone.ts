@@ -115,10 +115,8 @@ function serviceRecords(zone: Zone, name: string, type: string, subdomain: strin
     const hosts = [...new Set(targets.map(({ host }) => host))]
     const [alias] = hosts
     // A name has either addresses or one alias.
-    if (
-      alias !== undefined &&
-      hosts.every((host) => ipKind(host) === undefined && isHostName(host))
-    ) {
+    const areAllNames = hosts.every((host) => ipKind(host) === undefined && isHostName(host))
+    if (alias !== undefined && areAllNames) {
       return { code: dnsCodes.fine, answers: [{ name, type: 'CNAME', ttlS, data: alias }] }
     }
     return {

@@ -93,7 +93,9 @@ export async function gatewayServer(
   const defaultCors = options.cors && corsPolicy(options.cors)
   const idleMsFor = (routes: Routes): number =>
     options.idleMs ?? Math.max(60_000, ...routes.map(({ timeoutMs = 0 }) => timeoutMs + 5_000))
+  /** The routes that new requests get. A request in flight keeps the handler that it has matched. */
   let current = noRoutes
+  /** The last reload. They run one at a time, in the order of the calls. */
   let reloading: Promise<unknown> = Promise.resolve()
   const health: HealthState = {
     isStopping: false,
@@ -110,14 +112,12 @@ export async function gatewayServer(
     const match = path?.startsWith('/') ? current.find(path) : undefined
     if (match !== undefined) match.counts.requests += 1
     exchange.onOver(requests.begin())
+    const unmatched = path === undefined ? ambiguous : notFound
+    // The span lasts until the exchange is over, which for a proxy is long after its handler has returned.
     void httpServerSpan(observer, exchange, (span) =>
       new Promise<void>((resolve) => {
         exchange.onOver(resolve)
-        void handleRequest(
-          exchange,
-          match ?? (path === undefined ? ambiguous : notFound),
-          traceHeaders(span),
-        )
+        void handleRequest(exchange, match ?? unmatched, traceHeaders(span))
       }).then(() => {
         // The route has judged the response by now.
         if (match !== undefined && failures.hasFailed(exchange)) {
@@ -179,6 +179,7 @@ export async function gatewayServer(
     if (health.isStopping) throw new ClosedError(`the gateway "${name}" was stopped`)
   }
 
+  /** Opens the new routes before it closes the old ones, so a reload that fails changes nothing. */
   async function switchTo(routes: Routes): Promise<void> {
     requireRunning()
     try {
@@ -242,7 +243,8 @@ function routeOf(match: Handler | Problem): string | undefined {
 }
 
 function toRouteView({ path, to, pool, counts }: Handler): object {
-  const kind = pool !== undefined ? 'proxy' : to !== undefined ? 'procedure' : 'description'
+  const localKind = to === undefined ? 'description' : 'procedure'
+  const kind = pool === undefined ? localKind : 'proxy'
   return { path, kind, to: to ?? null, ...counts, endpoints: pool?.states() ?? [] }
 }
 

@@ -1,5 +1,16 @@
 /**
- * The reverse proxy of one route. The retry machine decides on the attempts of each request, and this forwards them.
+ * The reverse proxy of one route. The retry machine (`retries/retry-machine.ts`) decides on the attempts of each
+ * request. `ProxiedRequest` carries out its actions through the methods of `RetryHost`, and turns what happens on the
+ * wire into its events.
+ *
+ * A request has up to three stages:
+ *
+ * 1. Attempts run, and the client has been sent nothing. Each ends in `#onFailure`, or wins in `#onResponse`.
+ * 2. One response streams to the client (`#responding` and `#status` are set). Nothing can be retried any more.
+ * 3. `#finish` reports how that response ended, which the endpoint's health and a rollout are judged by.
+ *
+ * If no attempt has a response to pass on, `#respondWith` sends a problem instead. The client may leave at any stage
+ * (`#onOver`).
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -78,6 +89,7 @@ class ProxyAttempt implements HostedAttempt {
   readonly #exchange: HttpExchange
   /** Why it has failed. */
   cause: unknown
+  /** An HTTP/2 server has refused the stream, which is routine and is not reported. */
   isRefused = false
   /** For gRPC and Connect, once the headers have arrived. */
   response: RpcResponse | undefined
@@ -112,7 +124,9 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   #responding: Attempt | undefined
   /** 0 until a response has begun. */
   #status = 0
+  /** The time until the response began. */
   #tookMs = 0
+  /** This and the two links make the request a node in the route's list of deadlines, which saves a timer for each. */
   atMs = 0
   before: Deadline | undefined
   after: Deadline | undefined
@@ -130,6 +144,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   begin(): void {
     this.#exchange.onOver(() => this.#onOver())
     const { beganMs, deadlineMs } = this.state
+    // NaN, for a request without a deadline of its own, fails the comparison below.
     const callerMs = this.#isRpc ? beganMs + rpcTimeoutMs(this.#exchange) : Number.NaN
     this.start(callerMs < deadlineMs ? callerMs : deadlineMs)
   }
@@ -143,12 +158,18 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
 
   reached(nowMs: number): void {
     const { deadlineMs, running } = this.state
-    // A short response is held until it is complete, but no longer than this.
-    if (nowMs >= deadlineMs && running.some((one) => this.hosted(one).forwarded.commit())) return
+    if (nowMs >= deadlineMs) {
+      // A short response is held back until it is complete. At the deadline it is passed on as it is, and so wins.
+      for (const attempt of running) {
+        const hasResponded = this.hosted(attempt).forwarded.commit()
+        if (hasResponded) return
+      }
+    }
     this.#noteConsumed()
     this.dispatch({ type: 'woke' }, nowMs)
   }
 
+  /** Tells the machine if the request's body can no longer be sent again, before it decides on a retry. */
   #noteConsumed(): void {
     if (!this.#exchange.isReplayable) this.dispatch({ type: 'consumed' })
   }
@@ -208,6 +229,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
       keptUntil: isKept ? 'retry-is-sent' : 'retry-begins',
       isFallback: !isMisdirected && !hasRetryAfter,
     })
+    // If nothing is retried, the machine has called `deliver` by now, which makes this attempt the responding one.
     return this.#responding !== attempt
   }
 
@@ -227,36 +249,45 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   }
 
   #onEnd(attempt: Attempt, end: ForwardEnd, cause: unknown): void {
-    const reason = end === 'too-large' ? 'the request body is over bodyBytesMax' : cause
+    const isTooLarge = end === 'too-large'
+    const reason = isTooLarge ? 'the request body is over bodyBytesMax' : cause
     const sent = this.hosted(attempt)
     sent.cancel()
-    if (this.#status !== 0) {
+    const hasResponseBegun = this.#status !== 0
+    if (hasResponseBegun) {
       this.#finish(end === 'failed' ? failedBy(errorMessage(cause)) : this.#resultOf(sent))
       if (end !== 'completed') this.#report([attempt], reason, 'cut-off')
-    } else if (end === 'too-large' || this.#responding === attempt) {
-      this.dispatch({ type: 'left', departure: 'abort' })
-      this.#respondWith(end === 'too-large' ? tooLarge : broken, reason, [attempt])
-    } else {
-      sent.isRefused = end === 'refused'
-      const kind = sent.isSent ? 'broken' : 'undelivered'
-      this.#onFailure(attempt, reason, {
-        kind: sent.isRefused ? 'refused' : kind,
-        result: failedBy(errorMessage(cause)),
-        // The first connection that breaks may have been a stale one from the pool.
-        isFallback: !attempt.isRepeat && sentCount(this.state) <= 1,
-      })
+      return
     }
+    // No retry helps a body that is too large, nor an attempt that the machine has already chosen to deliver.
+    if (isTooLarge || this.#responding === attempt) {
+      this.dispatch({ type: 'left', departure: 'abort' })
+      this.#respondWith(isTooLarge ? tooLarge : broken, reason, [attempt])
+      return
+    }
+    sent.isRefused = end === 'refused'
+    const kind = sent.isSent ? 'broken' : 'undelivered'
+    this.#onFailure(attempt, reason, {
+      kind: sent.isRefused ? 'refused' : kind,
+      result: failedBy(errorMessage(cause)),
+      // The first connection that breaks may have been a stale one from the pool.
+      isFallback: !attempt.isRepeat && sentCount(this.state) <= 1,
+    })
   }
 
-  /** gRPC and Connect send their deadline, which tells a timeout from a cancellation. */
+  /**
+   * The exchange with the client has ended. Unless its response was complete, the client has left. gRPC and Connect
+   * send their deadline, which tells a timeout from a cancellation.
+   */
   #onOver(): void {
     const exchange = this.#exchange
     const { phase, running, beganMs } = this.state
     if (phase === 'over' && this.#responding === undefined) return
+    // A client that was still uploading to a connected endpoint has used up its time itself.
+    const wasWaiting =
+      exchange.isComplete || running.some((attempt) => !this.hosted(attempt).isSent)
     const isLate =
-      this.#isRpc &&
-      (exchange.isComplete || running.some((attempt) => !this.hosted(attempt).isSent)) &&
-      hasTimedOut(this.nowMs() - beganMs, rpcTimeoutMs(exchange))
+      this.#isRpc && wasWaiting && hasTimedOut(this.nowMs() - beganMs, rpcTimeoutMs(exchange))
     if (this.#responding !== undefined)
       return void this.#onLeftBody(this.hosted(this.#responding), isLate)
     if (isLate) this.context.markFailed(exchange)
@@ -264,6 +295,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     this.dispatch({ type: 'left', departure: this.#isRpc ? departure : 'disconnect' })
   }
 
+  /** The client has left while a response was streaming. @param isLate it left because of its deadline. */
   #onLeftBody(sent: ProxyAttempt, isLate: boolean): void {
     const { response, choice } = sent
     const lacksStatus = this.#isRpc && response?.result === undefined
@@ -272,7 +304,8 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
       this.#finish(isLate ? failedBy('no response in time') : cancelled)
     } else {
       // Leaving is the ordinary end of an endless stream, and a deadline may be too.
-      if (lacksStatus ? isLate : sent.isExpectedToEnd) choice.release?.abandoned?.()
+      const hasGivenUp = lacksStatus ? isLate : sent.isExpectedToEnd
+      if (hasGivenUp) choice.release?.abandoned?.()
       this.#finish(this.#resultOf(sent))
     }
     sent.cancel()
@@ -321,9 +354,9 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     const { cause } = this.hosted(latest)
     if (best?.keptUntil === undefined) return void this.#respondWith(broken, cause, [latest])
     this.#responding = attempt
-    // One that is being declined right now passes by itself.
-    if (this.hosted(attempt).forwarded.commit() && latest !== attempt)
-      this.#report([latest], cause, this.#status)
+    // This fails for a response that is inside `#declines` right now, which passes when that returns `false`.
+    const wasHeldBack = this.hosted(attempt).forwarded.commit()
+    if (wasHeldBack && latest !== attempt) this.#report([latest], cause, this.#status)
   }
 
   protected fail(isTimeout: boolean, silent: readonly Attempt[]): void {

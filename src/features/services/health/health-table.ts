@@ -2,6 +2,10 @@
  * The health of the endpoints of a pool. Failed or slow calls eject an endpoint, failed checks make it
  * unhealthy, and a new or recovered one gets a slow start.
  *
+ * An endpoint is `excluded` from picks exactly while it is ejected, unhealthy or `starting`. The sets nest:
+ * `unchecked` ⊆ `starting` ⊆ `excluded` ⊆ `tracked`. After any change of an endpoint's ejection or health, `onHealthChange`
+ * brings `excluded`, `usableWeight`, the slow start and the panic mode up to date.
+ *
  * Each process decides from its own observations, so processes can disagree.
  */
 import type { Observer } from '../../../core/observability/observer.ts'
@@ -72,6 +76,7 @@ interface EndpointHealth extends Ejection, Latency {
   checkFailure?: string | undefined
   /** Why it was ejected, or would be. The next good call clears it. */
   reason?: string | undefined
+  /** Ends the endpoint's active checks. */
   checking?: AbortController
 }
 
@@ -85,6 +90,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   const { runtime, observer, service, checks, slowStartMs = 0, panicShare = 0.3 } = options
   const { clock, random } = runtime
   const ramp = slowStart(clock, slowStartMs)
+  /** The listed endpoints that have a weight, by id. */
   let tracked = new Map<string, EndpointHealth>()
   const ejected = new Set<EndpointHealth>()
   const excluded = new Set<string>()
@@ -92,9 +98,12 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   const starting = new Set<string>()
   /** Those of the first list, until their first result. They are new only to this process, so any result ends their start. */
   const unchecked = new Set<string>()
+  /** Pending until `unchecked` is empty, which `onAllChecked` signals, or until `firstChecksMs` has passed. */
   let checking: Promise<void> | undefined
   let onAllChecked = (): void => {}
+  /** The sum of the weights of the endpoints that are not excluded. */
   let usableWeight = 0
+  /** No ejection ends before this, so most calls of `readmit` need not look at the endpoints. */
   let nextReturnMs = Number.POSITIVE_INFINITY
   let isPanicking = false
   let isClosed = false
@@ -103,8 +112,9 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   function checkPanic(): void {
     const usable = tracked.size - excluded.size
     const listed = tracked.size - starting.size
-    if (unchecked.size > 0 || isPanicking === usable < listed * panicShare) return
-    isPanicking = !isPanicking
+    const hasTooFew = usable < listed * panicShare
+    if (unchecked.size > 0 || isPanicking === hasTooFew) return
+    isPanicking = hasTooFew
     const fields = { service, usable, listed }
     if (isPanicking) observer.event('panicBegan', fields)
     else observer.event('panicEnded', fields)
@@ -149,8 +159,11 @@ export function healthTable(options: HealthTableOptions): HealthTable {
 
   /** A slow endpoint is better than a failing one, and gives up its place among the ejected. */
   function makeRoom(): void {
-    const slow = mayEject() ? undefined : [...ejected].find((other) => other.failures === 0)
-    if (slow !== undefined && ejected.delete(slow)) onHealthChange(slow)
+    if (mayEject()) return
+    const slow = [...ejected].find((other) => other.failures === 0)
+    if (slow === undefined) return
+    ejected.delete(slow)
+    onHealthChange(slow)
   }
 
   function recordFailure(health: EndpointHealth, cause: string | undefined): void {
@@ -170,9 +183,10 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     const health = tracked.get(id)
     // Ignore calls that were already in flight when the endpoint was excluded.
     if (health === undefined || excluded.has(id)) return
-    if (result === 'succeeded') health.reason = undefined
-    if (result === 'succeeded') recordSuccess(health, clock)
-    else if (result === 'failed') recordFailure(health, cause)
+    if (result === 'failed') recordFailure(health, cause)
+    if (result !== 'succeeded') return
+    health.reason = undefined
+    recordSuccess(health, clock)
   }
 
   function reportLatency(
@@ -190,12 +204,14 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     if (reason === undefined || !mayEject()) return
     health.reason = reason
     beginEjection(health)
+    // No failures mark the ejection as one for slowness: see `makeRoom`.
     health.failures = 0
     const { instance } = health.endpoint
     observer.event('slowEndpointEjected', { service, instance, reason, forMs: health.forMs })
     onHealthChange(health)
   }
 
+  /** Takes a verdict of the active checks. @param error `undefined` if the endpoint is healthy. */
   function onChecked(health: EndpointHealth, error: string | undefined): void {
     const { id, instance } = health.endpoint
     const wasUnhealthy = health.isUnhealthy
@@ -311,7 +327,9 @@ function peersOf(
 ): Latency[] {
   const peers: Latency[] = []
   for (const [other, latency] of tracked) {
-    if (other !== id && !avoided.has(other) && peers.push(latency) === peersMax) break
+    if (other === id || avoided.has(other)) continue
+    peers.push(latency)
+    if (peers.length === peersMax) break
   }
   return peers
 }

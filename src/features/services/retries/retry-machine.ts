@@ -5,6 +5,16 @@
  * An attempt that was not delivered can always go to another endpoint. One that was delivered is repeated only if the rules allow
  * it, and within the retry budget. A silent endpoint may only be slow, so after its share of the timeout the call is hedged, and
  * the first answer wins.
+ *
+ * `retry-protocol.ts` defines the state, events and actions. The phases follow each other like this:
+ *
+ *   paused       → round                 the call begins, or its pause ends
+ *   running      → retry, pushed-back    an attempt has failed
+ *   running      → hedge, reconnect      an attempt has been silent for its share of the timeout
+ *   pushed-back  → retry                 the pause that the server asked for has ended
+ *   retry        → fallback              no other endpoint is left, so one that has failed is tried again
+ *   a pick       → running, paused       `round`, `retry`, `fallback`, `hedge` and `reconnect` wait for the host's `picked`
+ *   any          → over                  an attempt has won, the call gives up, or the caller has left
  */
 import { blame, blameLoser, blameSilent, ignore } from './blame.ts'
 import {
@@ -25,7 +35,7 @@ import {
 const triedMax = 20
 /** After so many refused streams, a call avoids each further endpoint that refuses it. */
 const refusalsMax = 10
-/** The caller learns most from the highest. */
+/** Of several failures, the caller gets the one with the highest rank, which tells it most. */
 const ranks = { refused: 0, undelivered: 0, misdirected: 1, broken: 2, declined: 3 }
 
 export function step(state: RetryState, event: RetryEvent, nowMs: number): RetryAction[] {
@@ -73,7 +83,10 @@ function beginRound(state: RetryState, nowMs: number): RetryAction[] {
   return [pick(state, 'round')]
 }
 
-/** Connections do not count as attempts, so a call with a single attempt has several shares too. */
+/**
+ * Waits for one attempt's share of the timeout. A call with a single attempt has three shares, because connecting to
+ * another endpoint does not count as an attempt.
+ */
 function awaitShare(state: RetryState, nowMs: number): RetryAction {
   const { rules, beganMs, deadlineMs } = state
   const atMs = nowMs + (deadlineMs - beganMs) / (rules.attemptsMax === 1 ? 3 : rules.attemptsMax)
@@ -92,6 +105,7 @@ function maySend(state: RetryState, nowMs: number): boolean {
   return sentCount(state) < state.rules.attemptsMax && isSafeToRepeat(state)
 }
 
+/** Whether the endpoint that the host has picked is worth an attempt, for the purpose of the pick. */
 function isUseful(state: RetryState, { id, health }: Candidate, picked: Picked): boolean {
   const { phase, tried, running, best, fallback } = state
   if (phase === 'round') return true
@@ -101,8 +115,8 @@ function isUseful(state: RetryState, { id, health }: Candidate, picked: Picked):
   if (phase === 'hedge') {
     // The service is slow for everybody, or this call is slow on an endpoint that answers others.
     if (picked.slow.has(id)) return false
-    if (running.length > 1 && running.some(({ endpoint }) => !picked.slow.has(endpoint)))
-      return false
+    const isHedged = running.length > 1
+    if (isHedged && running.some(({ endpoint }) => !picked.slow.has(endpoint))) return false
   }
   const hasAnswer = best?.kind === 'declined'
   if (health === 'usable' || (!hasAnswer && running.length === 0)) return true
@@ -114,6 +128,7 @@ function onPicked(state: RetryState, picked: Picked, nowMs: number): RetryAction
   const { candidate, hasBudget } = picked
   if (candidate === undefined || !isUseful(state, candidate, picked))
     return onNoEndpoint(state, hasBudget, nowMs)
+  // Only a second delivery costs budget, and `onNoEndpoint` has already paid for that of a new round.
   if (state.phase === 'round' || sentCount(state) === 0) return send(state, candidate.id, nowMs)
   const next = hasBudget ? send(state, candidate.id, nowMs) : waitOrGiveUp(state, nowMs)
   return [{ type: 'budget', isGranted: hasBudget }, ...next]
@@ -137,12 +152,12 @@ function send(state: RetryState, endpoint: string, nowMs: number): RetryAction[]
   const actions: RetryAction[] = [{ type: 'send', attempt }, awaitShare(state, nowMs)]
   // A connection that is still being made would deliver the request a second time.
   for (const other of running) if (!other.isSent) actions.push(...abandon(state, other, nowMs))
-  if (attempt.number > 0) actions.push(...goOn(state, true))
+  if (attempt.number > 0) actions.push(...continueCall(state, true))
   return actions
 }
 
-/** The call continues after a failure or a silence. */
-function goOn(state: RetryState, isRetried: boolean): RetryAction[] {
+/** The call continues after a failure or a silence: reports that, and drops a response that was kept only until now. */
+function continueCall(state: RetryState, isRetried: boolean): RetryAction[] {
   const { unreported: attempt, best } = state
   state.unreported = undefined
   const actions = best?.keptUntil === 'retry-begins' ? forgetBest(state) : []
@@ -163,21 +178,23 @@ function onNoEndpoint(state: RetryState, hasBudget: boolean, nowMs: number): Ret
     const others = tried.filter((id) => id !== fallback)
     return [pick(state, 'fallback', others)]
   }
-  const hasTime =
-    nowMs < state.beganMs + rules.waitForReadyMs ||
-    (rules.waitForReadyMs > 0 && best?.kind === 'broken' && attempts < rules.attemptsMax)
-  if (!hasTime || best?.keptUntil !== undefined) return giveUp(state)
-  const budget: RetryAction[] =
-    sentCount(state) > 0 ? [{ type: 'budget', isGranted: hasBudget }] : []
-  if (budget.length > 0 && !hasBudget) return [...budget, ...giveUp(state)]
+  const waitsForReady = nowMs < state.beganMs + rules.waitForReadyMs
+  const mayRepeatBroken =
+    rules.waitForReadyMs > 0 && best?.kind === 'broken' && attempts < rules.attemptsMax
+  const hasResponse = best?.keptUntil !== undefined
+  if (hasResponse || !(waitsForReady || mayRepeatBroken)) return giveUp(state)
+  const needsBudget = sentCount(state) > 0
+  const budget: RetryAction[] = needsBudget ? [{ type: 'budget', isGranted: hasBudget }] : []
+  if (needsBudget && !hasBudget) return [...budget, ...giveUp(state)]
   state.phase = 'paused'
   return [
     ...budget,
     { type: 'pause', baseMs: Math.min(200, 10 * 2 ** attempts) },
-    ...goOn(state, true),
+    ...continueCall(state, true),
   ]
 }
 
+/** No further attempt can be sent now, so the call waits for those that are running, if there are any. */
 function waitOrGiveUp(state: RetryState, nowMs: number): RetryAction[] {
   const { phase } = state
   const attempt = state.running.at(-1)
@@ -185,7 +202,7 @@ function waitOrGiveUp(state: RetryState, nowMs: number): RetryAction[] {
   if (phase === 'hedge' || phase === 'reconnect')
     return [{ type: 'note', attempt, note: 'unhedged' }, awaitShare(state, nowMs)]
   state.phase = 'running'
-  return goOn(state, false)
+  return continueCall(state, false)
 }
 
 function giveUp(state: RetryState): RetryAction[] {
@@ -230,8 +247,12 @@ function onFailed(
   state.unreported = attempt
   state.notBeforeMs = Math.max(state.notBeforeMs, nowMs + pushbackMs)
   if (attempt.isSent) state.fallback = isFallback ? attempt.endpoint : undefined
-  if (kind === 'refused' && ++state.refusals <= refusalsMax)
-    state.tried = state.tried.filter((id) => id !== attempt.endpoint)
+  if (kind === 'refused') {
+    // The endpoint is only renewing its connection, so it may be picked again.
+    state.refusals += 1
+    if (state.refusals <= refusalsMax)
+      state.tried = state.tried.filter((id) => id !== attempt.endpoint)
+  }
   return [...actions, ...retry(state, nowMs)]
 }
 
@@ -246,8 +267,8 @@ function keepIfBest(state: RetryState, failed: FailedAttempt): RetryAction[] {
 function retry(state: RetryState, nowMs: number): RetryAction[] {
   const { notBeforeMs, running } = state
   if (maySend(state, nowMs)) return [pick(state, 'retry')]
-  if (running.length > 0 || nowMs >= notBeforeMs || !maySend(state, notBeforeMs))
-    return waitOrGiveUp(state, nowMs)
+  const maySendAfterPushback = nowMs < notBeforeMs && maySend(state, notBeforeMs)
+  if (running.length > 0 || !maySendAfterPushback) return waitOrGiveUp(state, nowMs)
   state.phase = 'pushed-back'
   return [{ type: 'wake', atMs: notBeforeMs }]
 }
@@ -293,8 +314,8 @@ function abandonAll(state: RetryState, departure: Departure, nowMs: number): Ret
   state.phase = 'over'
   return state.running.flatMap((attempt) => {
     // An attempt that has had only a small part of the time has not timed out.
-    if (departure === 'timeout' && attempt.beganMs - state.beganMs <= nowMs - attempt.beganMs)
-      attempt.isLate = !attempt.isWaitingForCaller
+    const hadHalfTheTime = attempt.beganMs - state.beganMs <= nowMs - attempt.beganMs
+    if (departure === 'timeout' && hadHalfTheTime) attempt.isLate = !attempt.isWaitingForCaller
     return abandon(state, attempt, nowMs, blameSilent(attempt, nowMs, departure))
   })
 }

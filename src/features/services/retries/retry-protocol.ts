@@ -71,7 +71,9 @@ export interface RetryState {
   refusals: number
   /** Whether the body can still be sent from its start. */
   isReplayable: boolean
+  /** The end of the pause that a server has asked for. */
   notBeforeMs: number
+  /** The endpoint that may get the call again if no other can be reached. */
   fallback: string | undefined
   /** The latest failure, until it has been reported. */
   unreported: Attempt | undefined

@@ -32,13 +32,18 @@ export function releasePicker(
   const { clock, random, tasks, timers } = node.runtime
   const startup = canaryStartup(clock)
   let canaryCount = 0
+  /** `next` has the endpoints of the canary, and `present` those that get all other users. */
   const sides = { present: createPicker(false), next: createPicker(true) }
   let listed: readonly Endpoint[] = []
   /** Until the record is read: the release that was alone before, if one was. */
   let split: Split = {}
+  /** The counts of the calls to each side. `followSplit` stores them, and supplies the object. */
   let samples = emptySamples()
+  /** Maps a user to a percentile. It is seeded by the rollout, so that the same users are not always first. */
   let hash = textHash()
+  /** Set while the stored split is followed, which is only while several releases or a canary are known. */
   let following: AbortController | undefined
+  /** Pending during the first read of the split, if this process has never seen a single release to fall back on. */
   let reading: Promise<void> | undefined
   let isClosed = false
 
@@ -71,6 +76,7 @@ export function releasePicker(
     })
   }
 
+  /** Gives each side its endpoints, after a change of the list or of the split. */
   function splitEndpoints(): void {
     const releases = byRelease(listed.filter(({ weight }) => weight > 0))
     const { canary } = split
@@ -154,6 +160,11 @@ export function releasePicker(
   }
 }
 
+/**
+ * Wraps a choice, so that its call is counted in the sample of its release. The retry host may report a call before it
+ * finishes, and more than once, so each flag lets one count rise at most once. `skip` and `cancelled` set the flags in
+ * advance, which keeps the call out of the calls and the errors.
+ */
 function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Choice {
   let isFinished = false
   let isBlamed = false

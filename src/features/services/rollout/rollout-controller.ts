@@ -1,6 +1,10 @@
 /**
  * The controller of a rollout, which owns its decision record. It keeps the traffic split in line with that record, reads the
  * measurements, and stores each transition before callers see it.
+ *
+ * There are two records. The decision has the rollout's state (`rollout-state.ts`), and the service's split tells callers what
+ * share goes to the canary. The split also names the window, one for each step, in which callers store their samples. A poll that
+ * finds another window than that of the current step publishes the split. Any other poll judges the samples.
  */
 import type { End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
@@ -66,9 +70,11 @@ export async function controlRollout(
   const changes = notifier(timers)
   ownership.heed(changes.notify)
   let polledMs = clock.monotonicMs()
+  /** Since when this release has been the only one that the service has ever had. */
   let aloneSinceMs: number | undefined
   const reportWait = createWaitReporter(options)
 
+  /** Writes the split of the current step. @returns the end of the rollout, if there is no other release to replace. */
   async function publish(
     { split, version }: StoredSplit,
     window: string,
@@ -76,6 +82,8 @@ export async function controlRollout(
     const { state } = ownership
     const { release, percents, step } = state
     const listed = options.releases()
+    // The release to compare with: the one chosen earlier, else that of the last split if it runs, else the largest
+    // other one.
     const present =
       (split.rollout === ownership.key ? state.present : undefined) ??
       listed.find((name) => name === split.present) ??

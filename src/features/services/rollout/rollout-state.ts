@@ -68,6 +68,7 @@ export function initialState(
   return { format: 1, release, token, percents: steps, ...start }
 }
 
+/** Judges the current step by the latest samples. The rollout then rolls back, stays, advances a step, or commits. */
 export function nextTransition(
   rules: AnalysisRules,
   before: RolloutState,
@@ -75,6 +76,7 @@ export function nextTransition(
 ): Transition {
   const { step, percents } = before
   const { next } = observation.samples
+  // At 100 % the present release has no users, so the canary is compared with its last sample.
   const present = (percents[step] === 100 && before.baseline) || observation.samples.present
   const elapsedMs = next.calls === 0 ? 0 : Math.round(before.elapsedMs + observation.passedMs)
   const measured = {
@@ -83,6 +85,7 @@ export function nextTransition(
   }
   const order = observation.requests.findLast(({ action }) => action !== 'promote')
   const isHeld = order === undefined ? before.isHeld : order.action === 'hold'
+  // The step of 0 % only measures the present release, and passes once it has enough calls.
   const hasBaseline = percents[step] === 0 && present.calls >= rules.callsMin
   const state = { ...before, elapsedMs, measured, isHeld }
   let verdict: Verdict
@@ -117,10 +120,15 @@ export function stepsOf(
   { percents, step }: RolloutState,
   end: End | undefined,
 ): DurableView<End>['steps'] {
-  const last = end === undefined ? 'running' : end.status === 'committed' ? 'done' : 'undone'
+  function statusOf(index: number) {
+    if (index < step) return 'done'
+    if (index > step) return 'pending'
+    if (end === undefined) return 'running'
+    return end.status === 'committed' ? 'done' : 'undone'
+  }
   return percents.map((percent, index) => ({
     name: `${percent} %`,
-    status: index < step ? 'done' : index === step ? last : 'pending',
+    status: statusOf(index),
     attempts: index <= step ? 1 : 0,
   }))
 }

@@ -98,13 +98,17 @@ export function rpcConnection(
 ): RpcConnection {
   const { clock, timers } = runtime
   const messages = messageReassembly(options.messageBytesMax)
+  /** Set by the handshake. */
   let peer: Hello | undefined
   let isClosed = false
+  /** When the last bytes arrived. */
   let receivedMs = clock.monotonicMs()
   /** Only complete frames count, so single bytes cannot keep a connection alive. */
   let lastFrameMs = receivedMs
+  /** When large messages were last checked for progress. */
   let progressSeenMs = receivedMs
   let pingedMs: number | undefined
+  /** The last pong, which may still be waiting in the writer. */
   let pong: OutgoingMessage | undefined
   /** Bytes of large messages taken since the last window frame. Never above `windowBytes`. */
   let unackedBytes = 0
@@ -133,7 +137,9 @@ export function rpcConnection(
     if (isClosed) return
     const { intervalMs, timeoutMs } = options.keepalive
     const nowMs = clock.monotonicMs()
-    if (pingedMs !== undefined && lastFrameMs < pingedMs && nowMs - pingedMs >= timeoutMs) {
+    // Any frame answers a ping.
+    const unansweredMs = pingedMs !== undefined && lastFrameMs < pingedMs ? pingedMs : undefined
+    if (unansweredMs !== undefined && nowMs - unansweredMs >= timeoutMs) {
       close(new UnavailableError(`${stream.remote} has not answered for ${timeoutMs} ms`))
       return
     }
@@ -146,10 +152,8 @@ export function rpcConnection(
     }
     let nextMs = lastFrameMs + intervalMs - nowMs
     if (nextMs <= 0) {
-      if (pingedMs === undefined || lastFrameMs >= pingedMs) {
-        pingedMs = nowMs
-        writer.send(frameKind.ping, 0, noBytes)
-      }
+      pingedMs = unansweredMs ?? nowMs
+      if (unansweredMs === undefined) writer.send(frameKind.ping, 0, noBytes)
       nextMs = pingedMs + timeoutMs - nowMs
     }
     keepaliveTimer = timers.schedule(Math.max(1, nextMs), checkKeepalive, { background: true })
@@ -191,6 +195,7 @@ export function rpcConnection(
         events.onGoAway(id)
         break
       case frameKind.window:
+        // In this frame, the field of the id holds a number of bytes.
         writer.credit(Math.min(id, windowBytes))
         break
       default:

@@ -1,6 +1,11 @@
 /**
  * The RPC server. It admits a request, validates it, and passes it to its handler with the caller's remaining time. An
  * abandoned call is not started or, if it is running, has its signal aborted.
+ *
+ * A call passes `onRequest`, which finds its procedure and authorizes it. An ordered call then waits for its key (`lockKey`). The
+ * group of its service queues it, and calls `start` when it has a slot. `execute` runs the handler and responds. At any point the
+ * call can end by its deadline (`expired`) or because its caller has left (`abandoned`). If it can still be withdrawn from the
+ * queue then, its outcome is `not-applied`.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'
@@ -122,6 +127,10 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   const keepalive = { intervalMs: 15_000, timeoutMs: 10_000, ...options.keepalive }
   const nowMs = (): number => clock.monotonicMs()
   const context = { observer, idempotency, nowMs, liftDeadline, slice: getTimeSlice(runtime) }
+  /**
+   * By `route@version`. The procedures of a stopped service stay, so that its calls get `unavailable` and may go
+   * elsewhere.
+   */
   const served = new Map<string, ServedProcedure>()
   const sessions = new Set<ServerSession>()
   const authorize = callAuthorizer(nowMs, (call) => onRequest(call, true))
@@ -153,6 +162,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
       session.fail(call, notServedError(request, target !== undefined), true)
       return
     }
+    // An authorizer that needs time returns `false`, and calls this function again later.
     if (!isAuthorized && !authorize(call, target)) return
     const mismatch = findMismatch(target, request.flags)
     if (mismatch !== undefined) {

@@ -1,5 +1,9 @@
 /**
- * One call of an upstream. The retry machine decides on its attempts, and the plan makes them.
+ * One call of an upstream. The retry machine (`retries/retry-machine.ts`) decides on its attempts, and the plan makes
+ * them. `BalancedCall` connects the two through the methods of `RetryHost`, and settles the caller's promise.
+ *
+ * The error that the caller gets has the outcome `unknown` if any attempt may have taken effect, whatever the last one
+ * says.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {

@@ -47,11 +47,8 @@ export async function balancedFetch(
   const answered: Choice[] = []
   try {
     for (let redirects = 0; ; redirects++) {
-      const response = await balancedCall(
-        context,
-        scope,
-        planOf(context, scope, http, request, options, answered),
-      )
+      const plan = planOf(context, scope, http, request, options, answered)
+      const response = await balancedCall(context, scope, plan)
       if (!redirectStatuses.has(response.status) || request.redirect === 'manual') return response
       const next = request.redirect === 'error' ? request : redirected(context, request, response)
       if (next === undefined) return response
@@ -61,6 +58,7 @@ export async function balancedFetch(
       if (request.redirect === 'error') throw failure('the option redirect is "error"')
       if (isStream(next.body)) throw failure('a streamed body cannot be sent again')
       if (redirects === redirectsMax) {
+        // Each response looked like a success, but a rollout must count a redirect loop as errors.
         for (const { release } of answered) release?.blame()
         throw failure(`${redirectsMax} have been followed already`)
       }
@@ -77,16 +75,19 @@ function redirected(
   request: FetchRequest,
   { status, headers, url }: Response,
 ): FetchRequest | undefined {
+  // A header's bytes arrive as Latin-1. They are escaped one by one, so that a location in UTF-8 is not encoded twice.
   const location = headers
     .get('location')
     ?.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
   if (location === undefined || !URL.canParse(location, url)) return undefined
-  const [from, to] = [new URL(url), new URL(location, url)]
+  const from = new URL(url)
+  const to = new URL(location, url)
   const named = `${to.hostname}:${to.port || (to.protocol === 'https:' ? 443 : 80)}`
   const namedAddress = pool.listed().find(({ address }) => address.toLowerCase() === named)?.address
   const isInService = namedAddress !== undefined || [from.host, request.namedHost].includes(to.host)
   if (to.protocol !== from.protocol || !isInService) return undefined
   const next = { ...request, target: to.pathname + to.search, isRedirected: true, namedAddress }
+  // As in the Fetch standard.
   const becomesGet =
     status === 303 ? request.method !== 'HEAD' : status < 303 && request.method === 'POST'
   if (!becomesGet) return next
@@ -107,7 +108,10 @@ export function repeatsOf(
   return method === 'PUT' || method === 'DELETE' ? 'in-turn' : 'never'
 }
 
-/** @param answered gets each choice whose endpoint answers well. */
+/**
+ * Tells the balanced call how to send one attempt of the request, and how to read its end.
+ * @param answered gets each choice whose endpoint has answered without a failure.
+ */
 function planOf(
   { runtime: { clock }, preference, service, attemptsMax }: CallContext,
   { deadlineMs }: CallScope,
@@ -119,6 +123,7 @@ function planOf(
   const { method, target: path, headers, namedAddress } = request
   const repeats = repeatsOf(request, idempotent)
   const hasRpcStatus = isRpc({ header: (name) => headers[name] })
+  // Holding a response back is worth it only if a broken body could be retried.
   const mayHold = repeats !== 'never' && attemptsMax > 1 && !hasRpcStatus
   return {
     key,

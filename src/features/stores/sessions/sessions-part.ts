@@ -1,6 +1,14 @@
 /**
  * The operations on sessions, for every store. Each takes effect in one write of one record, so a crash leaves no
  * session half renewed.
+ *
+ * The id that a client presents decodes to `Claims`: a handle, which finds the record and never changes, and a secret,
+ * which `renew` replaces. The record has the digest of the secret (`proof`). For `graceMs` it also has the `previous`
+ * one, which can still read the data from before the renewal, but cannot write. `session-record.ts` explains the
+ * revisions of ids that carry the data.
+ *
+ * Logging out everywhere raises the owner's epoch, and a record with an older epoch is dead. If a deploy changes the
+ * option `owner`, a session has a second owner, its alias, whose logout ends it too.
  */
 
 import { InvalidArgumentError, isHoldfastError } from '../../../core/errors/errors.ts'
@@ -70,6 +78,7 @@ export function createSessionsPart<Data>(
     subject,
     options,
   )
+  /** Runs this process's writes of one session in turn, and repeats one that returns `conflict`. */
   const serialize = createWriteQueue(runtime, subject)
   /** Tokens are verified on the thread pool, where a later write could overtake an earlier one. */
   const inOrder = orderByKey()
@@ -103,6 +112,7 @@ export function createSessionsPart<Data>(
     return store.encode(claims, { audience, nowMs: record.usedMs, lifeMs: records.ttlMs(record) })
   }
 
+  /** Adds the owner that the data has under the present options. @returns `undefined` if that owner has logged out. */
   async function open(lookup: SessionLookup, value: Data): Promise<OpenSession<Data> | undefined> {
     const derivedOwner = deriveStoredOwner(subject, options.owner, value)
     if (await records.isAliasLoggedOut(lookup, derivedOwner)) return reportRefusal('logged-out')
@@ -144,6 +154,7 @@ export function createSessionsPart<Data>(
     ]
   }
 
+  /** The compare-and-set of `update` and `renew`. @returns `undefined` if the id is not the session's current one. */
   async function write(
     id: string,
     change: ((data: Data) => Data) | undefined,
@@ -181,7 +192,10 @@ export function createSessionsPart<Data>(
     return { id, data: content.data, owner: content.owner }
   }
 
-  /** The first renewal's id cannot be read from its digest, so the repeat gets a session of its own. */
+  /**
+   * Answers a `renew` that has lost to an equal one, as when a login form is submitted twice. The record has only the
+   * digest of the winner's id, so the repeat gets a session of its own.
+   */
   async function repeat(id: string, change: (data: Data) => Data) {
     const claims = await decode(id)
     const lookup = claims && (await records.find(claims))
@@ -195,7 +209,10 @@ export function createSessionsPart<Data>(
     return create(content, { ...lookup, owner: lookup.record.owner })
   }
 
-  /** A touch that fails changes nothing about the read, and the next request tries again. */
+  /**
+   * Extends the session's life if that is due. A failure changes nothing about the read, and the next request tries
+   * again.
+   */
   async function touch(
     claims: Claims,
     { record, version, owner }: SessionLookup,
@@ -210,6 +227,27 @@ export function createSessionsPart<Data>(
       if (!isHoldfastError(error)) throw error
       return record
     }
+  }
+
+  async function get(id: string): Promise<Session<Data> | undefined> {
+    const claims = await decode(id)
+    if (claims === undefined) return undefined
+    const lookup = await records.find(claims)
+    if (typeof lookup === 'string') return reportRefusal(lookup)
+    if (lookup.status === 'replayed') {
+      // Two clients have this session, and either may be the thief.
+      await remove(claims)
+      return reportRefusal('replayed')
+    }
+    const opened = await open(lookup, await values.read(lookup.data))
+    const isCurrent = lookup.status === 'current'
+    // Removed, because a process with an earlier option `owner` would still accept it.
+    if (opened === undefined) return isCurrent ? remove(claims) : undefined
+    const { value: data, owner } = opened
+    if (!isCurrent) return { id, data, owner }
+    const record = await touch(claims, opened)
+    const needsNewId = claims.hasOldKey || claims.revision < (record.tokens?.newest ?? 0)
+    return { id: needsNewId ? await encode(claims, record, lookup.data, owner) : id, data, owner }
   }
 
   function remove(claims: Claims): Promise<undefined> {
@@ -229,27 +267,7 @@ export function createSessionsPart<Data>(
     create: (input) => calls.run(async () => create(await encodeContent(input))),
     [repeatRenewal]: (id: string, change: (data: Data) => Data) =>
       calls.run(() => repeat(id, change)),
-    get: (id) =>
-      calls.run(async () => {
-        const claims = await decode(id)
-        if (claims === undefined) return undefined
-        const lookup = await records.find(claims)
-        if (typeof lookup === 'string') return reportRefusal(lookup)
-        if (lookup.status === 'replayed') {
-          // Two clients have this session, and either may be the thief.
-          await remove(claims)
-          return reportRefusal('replayed')
-        }
-        const opened = await open(lookup, await values.read(lookup.data))
-        const isCurrent = lookup.status === 'current'
-        // Removed, because a process with an earlier option `owner` would still accept it.
-        if (opened === undefined) return isCurrent ? remove(claims) : undefined
-        const { value: data, owner } = opened
-        if (!isCurrent) return { id, data, owner }
-        const record = await touch(claims, opened)
-        const isStale = claims.hasOldKey || claims.revision < (record.tokens?.newest ?? 0)
-        return { id: isStale ? await encode(claims, record, lookup.data, owner) : id, data, owner }
-      }),
+    get: (id) => calls.run(() => get(id)),
     update: (id, change) => calls.run(() => write(id, change, applyUpdate)),
     renew: (id, change) => calls.run(() => write(id, change, applyRenewal)),
     async identify(id) {

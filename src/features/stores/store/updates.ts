@@ -43,7 +43,7 @@ type Result = { readonly value: unknown } | { readonly error: unknown }
 
 export class Updates {
   readonly #context: UpdatesContext
-  /** By the promise of their turn. */
+  /** The updates that share a turn in the key's queue, by the promise of that turn. */
   readonly #groups = new WeakMap<Promise<unknown>, Update[]>()
   /** A turn runs in the async context of its first update. These lead back to those of the others. */
   readonly #continuations = new WeakMap<Update, Continuation>()
@@ -69,6 +69,7 @@ export class Updates {
     return result.value
   }
 
+  /** @returns a result for each update of the group, in order. It throws only if all of them fail in the same way. */
   async #applyAll(key: string, group: readonly Update[]): Promise<readonly Result[]> {
     const { runtime, subject } = this.#context
     const results: Result[] = []

@@ -1,5 +1,13 @@
 /**
- * The calls of a remote branch. Its input is stored before the first call, so that every owner sends the same one.
+ * The requests to a remote branch of a TCC transaction or a two-phase commit. Its input is stored before the first
+ * request, so that every owner of the transaction sends the same one.
+ *
+ * - `voteRemotely` is the first phase (`try` or `action`). It repeats its request within the branch's timeout.
+ * - `finishRemotely` is the second phase. It sends one request, and a later round repeats it until it succeeds.
+ *
+ * A rollback must normally succeed, because a failed vote may have taken effect. The exception is a callee that has
+ * rejected every vote with an HTTP status such as 404, and rejects the rollback with the same one: it has nothing to
+ * undo. `rejectedWith` of the branch holds that status, and must be unset whenever any vote may have taken effect.
  */
 
 import { ConfigurationError, outcomeOf, refuse } from '../../../core/errors/errors.ts'
@@ -38,7 +46,10 @@ const xa = {
 export const wireNamesOf = (protocolName: ProtocolName): typeof tcc | typeof xa =>
   protocolName === 'TCC' ? tcc : xa
 
-/** The record may be a copy from another environment, so its URLs are checked for each call. */
+/**
+ * A branch that the definition declares is trusted. One that a callee has registered (`joined`) comes from the stored
+ * record, which may be a copy from another environment, so its URLs are checked for each call.
+ */
 function remoteOf(round: Round, index: number): RemoteBranch {
   const { joined, address } = round.step(index)
   const { joins } = round.plan
@@ -81,7 +92,7 @@ export async function send(
     timeoutMs,
     signal,
   })
-  // With a `state`, it is the response to `asksState`.
+  // A response with a `state` only answers `asksState`, and does not mean that the callee has deferred the work.
   const isDeferred = response.status === 'ongoing' && response.state === undefined
   if (isDeferred)
     node.observer.event('transactionStepDeferred', { name: plan.name, id: round.id, step })
@@ -119,7 +130,8 @@ class RemoteVote {
     const { clock, random, timers } = this.#round.node.runtime
     const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
     for (let attempt = 1; ; attempt += 1) {
-      // The vote can be cut short at any moment, and this attempt may then have taken effect.
+      // The vote can be cut short while this request is in flight, and the request may then have taken effect. So the
+      // earlier rejection is removed now, and restored only when this request has certainly had no effect either.
       const earlierRejection = step.rejectedWith
       step.rejectedWith = undefined
       let retryAfterMs = 0
@@ -158,9 +170,11 @@ class RemoteVote {
     if (outcome === 'unknown' && !wasTurnedAway) this.#mayHaveApplied = true
     if (!this.#mayHaveApplied) this.#step.rejectedWith = rejection ?? earlierRejection
     const wasNeverSent = outcome === 'invalid' && attempt === 1
+    // `doubt` says that the branch may have been called, and so needs a rollback.
     if (wasNeverSent) this.#step.doubt = undefined
   }
 
+  /** Counts a failure against the attempts. A failure that must not be repeated uses up all of them. */
   #useAttempt(error: unknown): void {
     const outcome = outcomeOf(error)
     if (outcome === 'invalid') {
@@ -175,7 +189,10 @@ class RemoteVote {
   }
 }
 
-/** A registered branch is `prepared` from the start, so nothing is known of its first phase. */
+/**
+ * Tells the callee that its first phase is known to have succeeded, and in which database. A registered branch has the
+ * status `prepared` from the start, so that status proves nothing for it.
+ */
 function rollbackFacts({ status, joined, databaseId }: BranchState) {
   return status === 'prepared' && !joined ? { isApplied: true, databaseId } : undefined
 }

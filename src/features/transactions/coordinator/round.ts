@@ -1,6 +1,10 @@
 /**
  * A round is one owner's attempt to finish a transaction. It holds a working copy of the state, and calls participants with a
  * deadline and a span.
+ *
+ * The phases (`phases/`) drive it. In the first, each branch votes through `vote`, and any failure becomes the veto that cuts the
+ * other calls short. In the second, `call` delivers the decision to each branch that is in `doubt`. Changes of `state` are durable
+ * only after a save, so the next owner must assume that any branch may have been called (`presumeCalled`).
  */
 
 import { InvalidArgumentError, outcomeOf } from '../../../core/errors/errors.ts'
@@ -214,6 +218,7 @@ export class Round {
     if (phase !== 'input') step.doubt = true
     const attempt = await this.call(index, phase, work)
     if (attempt.kind === 'done') {
+      // A branch votes in one call (`try`, `action`), or in two: `run` gives its result, and `prepare` its vote.
       if (phase === 'input') return 'done'
       if (phase !== 'prepare') this.#keepResult(index, attempt.result)
       if (phase !== 'run') step.status = 'prepared'

@@ -168,6 +168,11 @@ export function createParticipant(
     return { ...marker, result: encryption.decrypt(String(marker.result), ['effect', scope, id]) }
   }
 
+  /**
+   * One `apply`, `confirm` or `undo` in the user's transaction. It locks the id's marker, and `runLockedTransition`
+   * then decides from that marker whether the work runs, and updates it through `markerOps`. With a synchronous
+   * transaction, as on SQLite, the same steps run without a promise.
+   */
   function inTransaction(
     operation: Operation,
     tx: Transaction,
@@ -186,6 +191,7 @@ export function createParticipant(
     const handle = first.handle ?? tx
     const textOf = (result: unknown): string =>
       stringifySorted(`result of "${id}"`, result, resultLengthMax)
+    // A refusal that is thrown rolls the transaction back, and its marker must then be written again.
     const refused = (refusal: Refusal): void =>
       trackRefusalMarker([tx, handle], {
         write: (other) => rewriteRefusal(other as Transaction, id, refusal),
@@ -193,7 +199,8 @@ export function createParticipant(
       })
     const lockWith = (runner: StatementRunner) =>
       runPart(runner, (dialect) => lock(dialect, id), schema)
-    // A branch applies one id in each transaction.
+    // An id that is applied twice in one transaction is a mistake of the caller, and no retry, so the ids are
+    // remembered. A branch needs no such check, because it applies one id in each transaction.
     const recent = hook === undefined ? recentAppliesOf(handle) : undefined
     const run = first.sync ? runSync : runAsync
     function* checkRepeat(

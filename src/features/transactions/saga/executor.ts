@@ -138,7 +138,8 @@ class Executor {
       return 'left'
     }
     const dueInMs = mustRelease(ownership) ? releaseMs : 0
-    if (dueInMs > 0 || execution.isDraining() || ownership.stopped || !execution.hasSlot(state)) {
+    const mustLeave = dueInMs > 0 || execution.isDraining() || ownership.stopped
+    if (mustLeave || !execution.hasSlot(state)) {
       await ownership.giveUp({ state, answered: handledRequestIds, dueInMs })
       return 'left'
     }
@@ -146,7 +147,8 @@ class Executor {
     if (next.kind === 'run') state = withEarlyInput(execution, state, next.index, this.#input)
     this.#state = state
     const intent = recordIntent(state, next, execution.runtime.clock.wallMs())
-    // A cancel that comes first keeps the intent out of the log, or a successor would take the pivot for begun.
+    // A cancel that arrives before the write keeps the intent out of the record. Otherwise the next owner would assume
+    // that the step has begun, and a pivot could then no longer be cancelled.
     const isOvertaken = () => next.kind === 'run' && ownership.requests.length > requests.length
     await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)
     if (next.kind === 'run' && ownership.requests.length > 0) return 'continue'
@@ -219,6 +221,7 @@ function requireReadableValues(plan: SagaPlan, { steps }: SagaState, input: unkn
       plan.steps[index]?.resultValues.requireReadable(result ?? derived)
 }
 
+/** Releases a saga that cannot go on. If its failure may be transient, it becomes due again for a periodic attempt. */
 async function park(
   execution: Execution,
   ownership: SagaOwnership,

@@ -1,6 +1,14 @@
 /**
- * Calls a step's `run` or `compensate` in a span, and derives the next state, the retry delay and the failure event from its
- * result.
+ * One call of a step's `run` or `compensate`. The executor and the parallel branches use these functions in this order:
+ *
+ * 1. `performStep` makes the call in a span, and returns its result. It does not throw the step's errors.
+ * 2. `fitResult` replaces a result that is too large to store by a failure.
+ * 3. `applyResult` derives the saga's next state, without storing it.
+ * 4. `planRetry` reports a failure and computes the backoff, and `waitForRetry` waits for it.
+ *
+ * The kinds of result are `done`, `refused` and `failed`; `cut` if the call was interrupted, such as by a shutdown;
+ * `ongoing` if a remote callee is still working; `derived` if the step's input or items were computed and must be
+ * stored before the call; and `batch` for a step with items.
  */
 
 import { InvalidArgumentError, isHoldfastError } from '../../../core/errors/errors.ts'
@@ -31,6 +39,7 @@ import {
 } from './step-attempt.ts'
 import { applyCancel, type Call, type Move, mustGoForward, nextMove } from './transitions.ts'
 
+/** What the calls of one saga share while this process owns it. */
 export interface Execution extends ArgumentSource {
   readonly runtime: Runtime
   readonly observer: Observer
@@ -87,6 +96,7 @@ export async function performStep(
     isCalled: false,
     partial: undefined,
   }
+  // A cancellation and the saga's timeout can stop only what can be undone. Later steps and compensations must finish.
   const isCancellable = isRun && step.kind === 'compensatable'
   const options = {
     clock: runtime.clock,
@@ -231,7 +241,7 @@ export function planRetry(
     observer.event('sagaStepDeferred', { saga: plan.name, id, step, retryMs })
     return retryMs
   }
-  // A wait that the callee has asked for counts as no failure, but needs a delay too.
+  // A wait that the callee has asked for does not count in `failures`, but needs a delay too.
   const isBusy = result.kind === 'failed' && Boolean(result.busyMs)
   const delays = isBusy ? Math.max(1, failures) : failures
   const pauseMs = retryDelayMs(execution, state, move, delays, result.thrown)
@@ -239,7 +249,10 @@ export function planRetry(
   return pauseMs
 }
 
-/** The step's backoff, or longer if its error asks for that. 0 unless the step is tried again. */
+/**
+ * The step's backoff, or longer if its error asks for that, but not beyond the saga's timeout. It is 0 if the step is
+ * not tried again, because the saga has been parked or has begun to roll back.
+ */
 function retryDelayMs(
   execution: Execution,
   state: SagaState,
@@ -261,7 +274,7 @@ function retryDelayMs(
 const drainCheckMs = 250
 
 /**
- * Ends early on a request, and when the work must stop.
+ * Waits for a backoff. It ends early when a request such as a cancellation arrives, and when the work must stop.
  * @returns how much of the pause the next owner must wait, if this process is stopping. Otherwise 0.
  */
 export function waitForRetry(
@@ -271,15 +284,16 @@ export function waitForRetry(
 ): Promise<number> {
   const endMs = clock.monotonicMs() + pauseMs
   const isStopping = (): boolean => isDraining() || ownership.stopped !== undefined
+  const nextCheckMs = (): number => Math.min(endMs, clock.monotonicMs() + drainCheckMs)
   return new Promise((resolve) => {
     const finish = (): void => {
       deadlines.remove(next)
       ownership.heed(undefined)
       resolve(isStopping() ? Math.max(0, Math.ceil(endMs - clock.monotonicMs())) : 0)
     }
-    const next = createDeadline(Math.min(endMs, clock.monotonicMs() + drainCheckMs), () => {
+    const next = createDeadline(nextCheckMs(), () => {
       if (next.atMs >= endMs || isStopping()) return finish()
-      next.atMs = Math.min(endMs, clock.monotonicMs() + drainCheckMs)
+      next.atMs = nextCheckMs()
       deadlines.add(next)
     })
     ownership.heed(finish)
@@ -307,6 +321,8 @@ function reportFailure(
   const error = result.kind === 'refused' ? { error: result.reason } : stepErrorFields(result.error)
   const name = kind === 'run' ? 'sagaStepFailed' : 'sagaCompensationFailed'
   const attempt = kind === 'run' ? progress.attempts : (progress.undoAttempts ?? 0)
+  // A call that the saga cannot do without is retried until the saga is parked. Any other is given up after
+  // `attemptsMax`.
   const onlyForward = kind === 'undo' || mustGoForward(step, progress.doubt === true)
   const attemptsMax = onlyForward ? step.retry.parkAfter : step.retry.attemptsMax
   const retryMs = state.parked?.isTransient ? plan.parkedRetryMs : pauseMs

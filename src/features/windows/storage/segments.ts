@@ -3,6 +3,8 @@
  * the numbers of the earlier segments that still have live spans. Expired spans are not deleted, because the watermark
  * tells them apart.
  *
+ * A span is the stored state of one key for a stretch of time: a session, a window or a slice of windows (`operator/spans.ts`).
+ *
  * A segment is committed by advancing the checkpoint to its number, so it is atomic and a replaced process cannot commit
  * one. The upper half of the number is the writer's generation, so two writers never share a record.
  */
@@ -118,6 +120,7 @@ export async function claimState(
   let segments = restored
   await space.sweep((old) => old < first && !segments.some((segment) => segment.number === old))
 
+  /** @param replaced the segments whose live spans are written again, so that they can be deleted. */
   async function commit(replaced: readonly Segment[]): Promise<void> {
     const { windows, outputs } = state
     for (const { live } of replaced) for (const span of live) windows.markChanged(span)
@@ -133,6 +136,7 @@ export async function claimState(
     const isIntact = kept.length === 0 || (await space.isIntact(previous?.chunks ?? []))
     if (number === first) await snapshots.sweep((old) => old < first)
     await space.remove(replaced.flatMap((segment) => segment.chunks))
+    // The state in memory is complete, so writing all of it repairs the loss.
     if (!isIntact) await commit(segments)
   }
 

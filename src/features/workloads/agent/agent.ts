@@ -123,6 +123,7 @@ function createAgentPart(node: HoldfastNode, name: string, options: Required<Age
     onElected: (term) => createReconciler(term, machine as Machine),
   })
   let machine: Machine | undefined
+  /** The latest tenure of the agent's name. It stays set after its lease is lost. The plan assigns replicas to a term. */
   let currentTerm:
     | { readonly term: string; readonly lease: HeldLease; readonly records: WorkloadRecords }
     | undefined
@@ -148,6 +149,7 @@ function createAgentPart(node: HoldfastNode, name: string, options: Required<Age
         // If the store has lost the plan, the replicas keep running.
         if (plan !== undefined) copies.follow(plan.value)
         const report = { ...identity, isLeaving, copies: copies.reports() }
+        // The scheduler is woken only if a state has changed, and not for each heartbeat.
         const states = `${isLeaving} ${report.copies.map(({ id, state }) => id + state)}`
         const address = { space, key: name, wakes: states !== lastStates } as const
         if (await records.put(address, before, report)) lastStates = states
@@ -183,6 +185,10 @@ function createAgentPart(node: HoldfastNode, name: string, options: Required<Age
     }
   }
 
+  /**
+   * Reports that the agent is leaving, waits for replacements elsewhere, and then drains the replicas. The reporter
+   * stops last, so that the scheduler sees all of this.
+   */
   const stop: Part['stop'] = async (stopOptions) => {
     const requestedMs = drainMsOf(stopOptions)
     const drainMs = stopOptions?.drainMs === undefined ? Number.POSITIVE_INFINITY : requestedMs

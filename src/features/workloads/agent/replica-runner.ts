@@ -50,11 +50,14 @@ export function createReplicaRunner(
   const stopping = new AbortController()
   const { signal } = stopping
   let assignment = first
+  /** The running process. `isEnding` says that the agent has told it to stop, so that its exit is no crash. */
   let current: { readonly child: Child; vitals(): Vitals; isEnding: boolean } | undefined
   let starts = 0
   let lastExit: string | undefined
   let crashedAfterMs: number | undefined
 
+  // A replica with `fence` may run only under the lease for which it was assigned, because it may have been replaced
+  // since.
   const mayRun = () =>
     !signal.aborted && !assignment.isQuarantined && (!fence || context.holds(assignment.term))
 
@@ -120,7 +123,9 @@ export function createReplicaRunner(
     stopped: new Promise((resolve) => runtime.tasks.spawn('copy', () => run().finally(resolve))),
     follow(next) {
       assignment = next
-      if (next.isQuarantined || next.restartAt === starts - 1) terminate()
+      // A restart names the number of restarts at which it applies, so a repeated plan does not restart again.
+      const isRestartDue = next.restartAt === starts - 1
+      if (next.isQuarantined || isRestartDue) terminate()
       planChanged.notify()
     },
     report() {

@@ -34,7 +34,9 @@ export function createReplicaHistory(
   { needs, health }: Specification,
   { restartsMax, everyMs }: RestartIntensity,
 ): ReplicaHistory {
+  /** When the recent restarts were first seen in a report. No more are kept than prove a crash loop. */
   let restartTimes: number[] = []
+  /** The trends of the process that is running now. A restart begins new ones. */
   let current:
     | { readonly restarts: number; readonly memory: Trend; readonly latency: Trend }
     | undefined
@@ -42,6 +44,7 @@ export function createReplicaHistory(
   const memoryMbMax = needs.memoryMb || Number.POSITIVE_INFINITY
   const timeoutMs = health?.everyMs ?? Number.POSITIVE_INFINITY
 
+  /** The faults are tested in the order of their severity: a crash loop, no answers, too much memory, and a trend. */
   function diagnose(nowMs: number, report: ReplicaReport): Diagnosis {
     const {
       state,
@@ -72,14 +75,15 @@ export function createReplicaHistory(
         fault: { kind: 'deaf', reason: `${missedChecks} health checks had no answer` },
       }
     }
-    const overLimit = nowMs - (overLimitSinceMs ?? nowMs) >= everyMs && {
+    const isOverLimit = nowMs - (overLimitSinceMs ?? nowMs) >= everyMs
+    const overLimit = isOverLimit && {
       fault: {
         kind: 'memory',
         reason: `its memory has been over ${memoryMbMax} MB for ${everyMs} ms: ${Math.round(memoryMb)} MB now`,
       } as const,
     }
-    if (state !== 'ready')
-      return { isUnhealthy: state !== 'starting' || restarts > 0, ...overLimit }
+    const isFirstStart = state === 'starting' && restarts === 0
+    if (state !== 'ready') return { isUnhealthy: !isFirstStart, ...overLimit }
     const fullInMs = current.memory(nowMs, memoryMb)
     const lateInMs = current.latency(nowMs, latencyMs)
     const isUnsteady =

@@ -2,6 +2,13 @@
  * Placement is a pure function from the definitions, the reports and the last plan to the next plan. It serves workloads by
  * priority, spreads their replicas over the agents, and replaces outdated replicas one at a time. Until a new revision has
  * proven stable, the previous one replaces lost replicas. It never moves a replica just to balance the load.
+ *
+ * A round works on a mutable copy of the plan, in this order: `startRound` drops the replicas that are gone, `scaleDown` retires
+ * those in excess, `scaleUp` places those of the current revision, and `fallBack` fills the gaps with the previous one.
+ *
+ * A retired replica (`isLeaving`) stays in the plan and uses capacity until its agent reports that it has stopped. So a host has
+ * its free capacity `now`, and that which it will have `soon`. A workload with `fence` never has more replicas than are wanted,
+ * counting retired ones. `copies` is the stored name for replicas.
  */
 import {
   addNeeds,
@@ -74,6 +81,7 @@ export function nextPlan(input: PlacementInput): { plan: Plan; changes: readonly
     const { update, proven } = round.updates.get(name) ?? {}
     return update && proven && proven.size < Math.max(1, wanted) ? [update] : []
   })
+  // An update in progress needs the previous specification to fall back on, even if no replica runs it.
   const kept = Object.entries(input.plan.specifications).filter(([revision]) =>
     updates.some(({ from }) => from === revision),
   )
@@ -113,7 +121,8 @@ function startRound({ plan, reports, definitions, newId }: PlacementInput): Roun
     const state = report?.state
     const specification = plan.specifications[before.revision]
     if (state === 'stopped' || specification === undefined) continue
-    if (host === undefined || (host.report.term !== before.term && state === undefined)) {
+    const isLostInRestart = host?.report.term !== before.term && state === undefined
+    if (host === undefined || isLostInRestart) {
       if (!before.isLeaving) round.changes.push({ event: 'copyLost', copy: before })
       continue
     }
@@ -156,6 +165,14 @@ function retire(round: Round, replica: PlacedReplica, reason: string): void {
   round.changes.push({ event: 'copyRetired', copy: replica.assignment, reason })
 }
 
+/**
+ * Sorts a workload's replicas:
+ *
+ * - `active`: not retired.
+ * - `fresh`: active, of the current revision, and not predicted to fail.
+ * - `outdated`: the other active ones, which are to be replaced.
+ * - `settled`: the number of fresh ones that are good enough for an outdated one to go.
+ */
 function groupReplicas(round: Round, { name, revision }: Definition) {
   const all = round.copies.filter(({ assignment }) => assignment.workload === name)
   const active = all.filter(({ assignment }) => !assignment.isLeaving)
@@ -209,8 +226,9 @@ function scaleDown(round: Round, definition: Definition): void {
 function scaleUp(round: Round, definition: Definition): string | undefined {
   const { wanted, specification } = definition
   const { all, active, fresh, outdated, settled } = groupReplicas(round, definition)
-  // A replacement may exceed the wanted count by one replica.
+  // A canary gets one more replica only when the earlier ones have settled.
   const freshMax = isCanary(round.updates.get(definition.name)) ? settled + 1 : wanted
+  // A replacement may exceed the wanted count by one replica.
   const missing = Math.min(Math.min(wanted, freshMax) - fresh.length, wanted + 1 - active.length)
   if (missing <= 0) return undefined
   const hosts = [...round.hosts.values()]
@@ -227,9 +245,8 @@ function scaleUp(round: Round, definition: Definition): string | undefined {
     const old = isExtra ? findReplaceable(round, definition, suitable, outdated) : undefined
     if (old === undefined) return explainNoPlacement(hosts, specification)
     // No extra replica can start, so retire an old one first, once all earlier steps have succeeded.
-    if (added === 0 && all.length === active.length && settled === fresh.length) {
-      retire(round, old, 'it is replaced')
-    }
+    const isAtRest = added === 0 && all.length === active.length && settled === fresh.length
+    if (isAtRest) retire(round, old, 'it is replaced')
   }
   return reason
 }
@@ -282,6 +299,10 @@ function findReplaceable(
   return minBy(helpful, (replica) => [Number(replica.isReady), workOf(replica)])
 }
 
+/**
+ * Starts a replica on a host that has room now. It avoids the agent on which the last one kept crashing, and then
+ * prefers the one with the fewest replicas of this workload, and the emptiest.
+ */
 function place(round: Round, definition: Definition, hosts: readonly Host[]): boolean {
   const { name, revision, specification } = definition
   const failed = round.failed.find(({ workload }) => workload === name)

@@ -22,6 +22,7 @@ export function createRecordBuilder(split: Split, layout: Layout): RecordBuilder
   let width = header.length
   const isUnused = (index: number) => !rows.some((cells) => cells[index]?.trim())
   while (width > 1 && header[width - 1]?.trim() === '' && isUnused(width - 1)) width -= 1
+  // Every row may end in more separators than the header does.
   const widthMax = Math.max(header.length, Math.min(...rows.slice(0, 100).map((row) => row.length)))
   const names = applyDeclaredNames(split, uniqueNames(header.slice(0, width)), headerLine)
   const kept = [...names.keys()].filter((index) => columns?.includes(`${names[index]}`) ?? true)
@@ -30,6 +31,7 @@ export function createRecordBuilder(split: Split, layout: Layout): RecordBuilder
   const isPlain = kept.length === width && parsers.every((parse) => parse === undefined)
   const [firstName] = header
   const source = split.input.header ? 'the option header' : `the header in line ${headerLine}`
+  // Reused for every row, because `build` copies the values.
   const values: unknown[] = []
 
   function convertRow(fields: readonly string[]): unknown {
@@ -43,6 +45,10 @@ export function createRecordBuilder(split: Split, layout: Layout): RecordBuilder
     return build(values)
   }
 
+  /**
+   * The slow path: skips blank rows, Markdown fences, `sep=;` and repeated headers, and rejects a row of the wrong
+   * width.
+   */
   function handleIrregularRow(cells: readonly string[]): unknown {
     const { length } = cells
     if (filledCount(cells) === 0) return undefined
@@ -63,8 +69,9 @@ export function createRecordBuilder(split: Split, layout: Layout): RecordBuilder
 
   return (fields, count) => {
     const first = fields[0] as string
-    if (count !== width || first === '' || first.charCodeAt(0) <= 32 || first === firstName)
-      return handleIrregularRow(fields.slice(0, count))
+    // The first cell alone tells whether the row can be blank or a repeated header.
+    const mayBeNoRecord = first === '' || first.charCodeAt(0) <= 32 || first === firstName
+    if (count !== width || mayBeNoRecord) return handleIrregularRow(fields.slice(0, count))
     return isPlain ? build(fields) : convertRow(fields)
   }
 }
@@ -82,7 +89,10 @@ function uniqueNames(header: readonly string[]): string[] {
   })
 }
 
-/** A column takes the spelling that `types` or `columns` has for it. @throws {SchemaMismatchError} one is not there. */
+/**
+ * Renames a column to the spelling that the option `types` or `columns` has for it, such as `Order ID` to `orderId`.
+ * @throws {SchemaMismatchError} a declared name matches several columns, or neither a column nor a partition folder.
+ */
 function applyDeclaredNames(split: Split, header: readonly string[], headerLine: number): string[] {
   const { input, file, partition = {} } = split
   const names = [...header]
@@ -124,6 +134,10 @@ function missingNameError(
   )
 }
 
+/**
+ * Returns a parser for each column, or `undefined` where the text is kept. The decimal separator and the order of day
+ * and month come from the options, else from the column's cells in the sample, else from the other columns.
+ */
 function createParsers(
   { input }: Split,
   { rows, delimiter }: Layout,
@@ -134,7 +148,7 @@ function createParsers(
   const cellsOf = (index: number) => rows.slice(0, 1_000).map((cells) => cells[index]?.trim() ?? '')
   const allOf = (kinds: RegExp) =>
     names.flatMap((name, index) => (kinds.test(typeOf(name) ?? '') ? cellsOf(index) : []))
-  // An ambiguous column uses the format of the other columns. A file with decimal commas rarely uses commas as separators.
+  // A file with decimal commas rarely uses commas as separators.
   const fileDecimal = detectDecimal(allOf(/number|int/)) ?? (delimiter === ',' ? '.' : undefined)
   const orderOf = (cells: string[]) =>
     detectDateOrder(cells.map((cell) => withCentury(cell, yearMin)))

@@ -62,6 +62,7 @@ export class Cursor {
       const opening = first === space ? this.afterSpaces(at) : at
       let end: number
       if (first === quote || (opening > at && text.charCodeAt(opening) === quote)) {
+        // A quoted field may hold line breaks, which move the end of the record.
         const closing = this.readQuoted(opening, count++)
         if (closing < 0) return this.rewind('open')
         for (; lineEnd < closing; this.lines++) lineEnd = this.lineEnd(this.after(lineEnd))
@@ -86,6 +87,7 @@ export class Cursor {
     this.position = this.after(this.lineEnd(this.position))
   }
 
+  /** The cached positions may lie beyond occurrences that a second reading of the record needs, so they are dropped. */
   private rewind(status: ParseStatus): ParseStatus {
     this.nextDelimiter = -1
     this.nextFeed = -1
@@ -107,6 +109,7 @@ export class Cursor {
     return closing
   }
 
+  /** Like `readQuoted`. A quote after an odd number of backslashes is escaped. */
   private readEscaped(opening: number, index: number): number {
     const { text } = this
     for (let at = text.indexOf('"', opening + 1); at >= 0; at = text.indexOf('"', at + 1)) {
@@ -141,6 +144,7 @@ export class Cursor {
     return this.nextFeed < this.nextReturn ? this.nextFeed : this.nextReturn
   }
 
+  /** The start of the next line. CRLF is one line end. */
   private after(lineEnd: number): number {
     if (lineEnd === this.text.length) return lineEnd
     const isPair = lineEnd === this.nextReturn && lineEnd + 1 === this.nextFeed

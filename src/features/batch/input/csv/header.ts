@@ -1,6 +1,17 @@
 /**
- * Decides which row of a CSV file is the header. A first row that fits the table is the header. Lines are left out as a title
- * only on evidence, and a file that can be read in two ways is an error that names the option.
+ * Decides which row of a CSV file is the header. Exports often begin with comments, a title (`Sales report`) or notes
+ * (`Exported by:,Ann`), and a wrong choice would silently drop records or misname columns. So rows are skipped only on
+ * evidence, and a file that can be read in two ways is an error that names the option `headerLine`.
+ *
+ * `findHeader` skips leading comments, and then decides by the first row. A row is "full" if it has the width of the
+ * table and as many filled cells as most of its rows. A "value" is a number or a date.
+ *
+ * 1. The first row has no values and no gaps: it is the header, unless it can be a note (`judgeFirstRowOfWords`).
+ * 2. It is full, but has a value: it is the header, unless notes end at an empty line (`findBelowNotes`).
+ * 3. It is not full: it is a title, or a header with unnamed columns (`judgeFirstFullRow`).
+ *
+ * The strongest evidence for a header is `namesColumns`: a word above a column of values. `requireCertainHeader` then
+ * checks the choice against the data below it.
  */
 import { SchemaMismatchError } from '../../../../core/errors/errors.ts'
 import { usualMissing } from '../types/column-types.ts'
@@ -9,17 +20,19 @@ import { isNumber } from '../types/numbers.ts'
 
 export interface SampleRow {
   readonly cells: readonly string[]
+  /** The number of cells that are not blank. */
   readonly filled: number
   readonly line: number
   readonly lastLine: number
   /** Whether the line above is empty or a comment. */
-  readonly isSetOff: boolean
+  readonly followsBlank: boolean
 }
 
 export interface HeaderChoice {
+  /** The position of the header among the rows. */
   readonly index: number
-  /** A later row that can be the header as well. */
-  readonly rival?: SampleRow
+  /** A later row that could be the header as well. If there is one, the user must choose. */
+  readonly alternative?: SampleRow
 }
 
 const titleRowsMax = 50
@@ -33,19 +46,25 @@ const isYear = (cell = ''): boolean => /^(19|20)\d\d$/.test(cell.trim())
 const isMissing = (cell = ''): boolean => usualMissing.test(cell.trim())
 const isWords = ({ cells }: SampleRow): boolean => !cells.some(isValue)
 const hasOnlyFirstCell = ({ cells, filled }: SampleRow): boolean => filled === 1 && cells[0] !== ''
-/** Several words. Chinese and Japanese have no spaces between them. */
+/** Whether the first cell has several words, as a title does. Chinese and Japanese have no spaces between words. */
 const isPhrase = ({ cells }: SampleRow): boolean =>
   /\S\s+\S|[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}]{4}/u.test(cells[0] ?? '')
-/** As programs name columns, and as people write no title. */
+/** Whether the first cell is like `order_id`. Programs name columns so, but people do not write titles so. */
 const isIdentifier = ({ cells }: SampleRow): boolean => /^[a-z_]\w*$/.test(cells[0] ?? '')
 /** `Exported by:,Ann` or `Exported,2026-03-01`. */
 const isNote = ({ cells }: SampleRow): boolean =>
   /[:：]$/.test(cells[0] ?? '') || isDate(cells[1] ?? '')
+/** Whether a space follows the first separator, as it follows a comma in a sentence. */
 const isPadded = ({ cells }: SampleRow): boolean => cells[1]?.startsWith(' ') === true
+/** Whether all cells could be column names: none is missing, or has a digit or the `@` of an address. */
 const canBeNames = ({ cells }: SampleRow): boolean =>
   cells.length > 1 && !cells.some((cell) => isMissing(cell) || /[\d@]/.test(cell))
 const repeats = (row: SampleRow, header: SampleRow): boolean =>
   row.cells.every((cell, at) => cell.trim() === header.cells[at]?.trim())
+
+/** In a file with doubled line ends, every row follows an empty line, which is then no evidence. */
+const hasDoubledLineEnds = (rows: readonly SampleRow[]): boolean =>
+  rows.slice(1).every(({ followsBlank }) => followsBlank)
 
 export const isComment = ({ cells }: SampleRow): boolean => /^(#|\/\/) /.test(cells[0] ?? '')
 
@@ -65,7 +84,9 @@ function namesColumns(
   rest: readonly SampleRow[],
   share: 'all' | 'most' = 'all',
 ): boolean {
+  // Some exports repeat the header on every page, and those rows are not data.
   const below = rest.filter(({ cells }) => cells[0] !== row.cells[0] || cells[1] !== row.cells[1])
+  // The only values that a header may have are several years, as in `region,2025,2026`.
   const values = row.cells.filter(isValue)
   if (values.length === 1 || !values.every(isYear)) return false
   return row.cells.some((cell, column) => {
@@ -97,10 +118,11 @@ function countComments(rows: readonly SampleRow[]): number {
   return isProse && namesColumns(next, rows.slice(count + 1), 'most') ? count : 0
 }
 
+/** The number of columns of the table: the most frequent length of a row. */
 function tableWidth(rows: readonly SampleRow[]): number {
   const widths = rows.map(({ cells }) => cells.length)
   // Notes above the table can outnumber its rows, and are then set off by an empty line.
-  const lastPart = rows.slice(0, titleRowsMax).findLastIndex(({ isSetOff }) => isSetOff)
+  const lastPart = rows.slice(0, titleRowsMax).findLastIndex(({ followsBlank }) => followsBlank)
   const isTable = lastPart > 0 && rows.length - lastPart > 1
   return Math.max(modeOf(widths), isTable ? modeOf(widths.slice(lastPart)) : 0)
 }
@@ -119,6 +141,7 @@ export function findHeader(rows: readonly SampleRow[]): HeaderChoice {
   const isRemark = isComment(first) && first.cells.length !== width
   if (!isRemark && first.filled >= filled && isWords(first)) return judgeFirstRowOfWords(rows)
 
+  // The header of a table with row labels has an empty first cell.
   const isFull = (row: SampleRow) =>
     row.cells.length === width && row.filled >= filled - (row.cells[0] === '' ? 1 : 0)
   if (isFull(first)) return findBelowNotes(rows)
@@ -128,15 +151,13 @@ export function findHeader(rows: readonly SampleRow[]): HeaderChoice {
 
 /** A full first row of words is the header, unless it can be a note such as `Report,Sales` above another header. */
 function judgeFirstRowOfWords(rows: readonly SampleRow[]): HeaderChoice {
-  // Between the rows of a file with doubled line ends, an empty line means nothing.
-  const isDoubled = rows.slice(1).every(({ isSetOff }) => isSetOff)
-  const choice = isDoubled ? { index: 0 } : findBelowNotes(rows)
+  const choice = hasDoubledLineEnds(rows) ? { index: 0 } : findBelowNotes(rows)
   const first = rows[0] as SampleRow
-  if (choice.index > 0 || choice.rival !== undefined || isIdentifier(first)) return choice
-  const rival = rows
+  if (choice.index > 0 || choice.alternative !== undefined || isIdentifier(first)) return choice
+  const alternative = rows
     .slice(0, noteRowsMax)
     .find((row, at) => at > 0 && canBeNames(row) && !repeats(row, first) && beginsTable(rows, at))
-  return rival === undefined ? choice : { index: 0, rival }
+  return alternative === undefined ? choice : { index: 0, alternative }
 }
 
 /** Whether the form of the file changes at this row, as it does between notes and a table. */
@@ -148,8 +169,10 @@ function beginsTable(rows: readonly SampleRow[], index: number): boolean {
   if (above.every(isPadded) && ![row, ...below].some(isPadded)) return true
   // A note is a name and a value.
   if (above.some(({ filled }) => filled > 2)) return false
-  if (row.isSetOff && !below.some(({ isSetOff }) => isSetOff)) return true
-  return index > 1 && below.length > 1 && above.every(isWords) && namesColumns(row, below)
+  if (row.followsBlank && !below.some(({ followsBlank }) => followsBlank)) return true
+  // Without an empty line, it takes several notes above the row and several records below it.
+  const hasEnoughRows = index > 1 && below.length > 1
+  return hasEnoughRows && above.every(isWords) && namesColumns(row, below)
 }
 
 /** Notes can be as full as the rows of a table of two columns. The header then follows an empty line. */
@@ -158,52 +181,65 @@ function findBelowNotes(rows: readonly SampleRow[]): HeaderChoice {
   const index = rows
     .slice(0, titleRowsMax)
     .findIndex(
-      (row, at) => row.isSetOff && !repeats(row, first) && namesColumns(row, rows.slice(at + 1)),
+      (row, at) =>
+        row.followsBlank && !repeats(row, first) && namesColumns(row, rows.slice(at + 1)),
     )
-  const rival = rows[index]
-  if (rival === undefined) return { index: 0 }
+  const alternative = rows[index]
+  if (alternative === undefined) return { index: 0 }
   const notes = rows.slice(0, index).filter((row) => row.filled > 1)
-  return notes.length > 0 && notes.every(isNote) ? { index } : { index: 0, rival }
+  return notes.length > 0 && notes.every(isNote) ? { index } : { index: 0, alternative }
 }
 
-/** The rows above `index` have gaps. They are a title, or a header with unnamed columns and its first records. */
+/**
+ * Decides between the first row, which has gaps, and the first full row at `index`. The rows above the full one are either a
+ * title, or a header with unnamed columns and its first records.
+ */
 function judgeFirstFullRow(rows: readonly SampleRow[], index: number): HeaderChoice {
   const above = rows.slice(0, index)
   const [row, ...below] = rows.slice(index) as [SampleRow, ...SampleRow[]]
   const first = above[0] as SampleRow
-  const fitsTable = first.cells.length === row.cells.length && !isComment(first)
-  if (namesColumns(row, below, fitsTable && !isPhrase(first) ? 'all' : 'most')) {
-    return fitsTable && isIdentifier(first) ? { index: 0, rival: row } : { index }
-  }
+  const firstRow = { index: 0 }
+  const fullRow = { index }
+  const undecided = { index: 0, alternative: row }
+
+  // The more the first row looks like a header, the more evidence the full row needs.
+  const firstFitsTable = first.cells.length === row.cells.length && !isComment(first)
+  const share = firstFitsTable && !isPhrase(first) ? 'all' : 'most'
+  if (namesColumns(row, below, share))
+    return firstFitsTable && isIdentifier(first) ? undecided : fullRow
   const belowNotes = findBelowNotes(rows)
   if (belowNotes.index > 0) return belowNotes
-  // Between the rows of a file with doubled line ends, an empty line means nothing.
-  const isSetOff = row.isSetOff && below[0]?.isSetOff !== true
-  if (!fitsTable) {
-    const isTitle = above.every(hasOnlyFirstCell)
-    // Otherwise the first row is the header, and the rows fail because they do not fit it.
-    return { index: row.isSetOff && (isWords(row) || isTitle) ? index : 0 }
+
+  // The values give no evidence, so only the shape of the file is left.
+  if (!firstFitsTable) {
+    const followsTitle = row.followsBlank && (isWords(row) || above.every(hasOnlyFirstCell))
+    // If the first row is taken, the records fail because they do not fit it, so nothing is misread.
+    return followsTitle ? fullRow : firstRow
   }
-  if (isSetOff && isWords(row) && (isPhrase(first) || isNote(first))) return { index }
-  const mayBeTitle = isSetOff || (hasOnlyFirstCell(first) && (isWords(row) || isPhrase(first)))
-  return mayBeTitle ? { index: 0, rival: row } : { index: 0 }
+  // An empty line counts only if the next row does not follow one too, as with doubled line ends.
+  const isSeparated = row.followsBlank && below[0]?.followsBlank !== true
+  const firstIsProse = isPhrase(first) || isNote(first)
+  if (isSeparated && isWords(row) && firstIsProse) return fullRow
+  const firstMayBeTitle = hasOnlyFirstCell(first) && (isWords(row) || isPhrase(first))
+  return isSeparated || firstMayBeTitle ? undecided : firstRow
 }
 
 /**
- * @param missing the option of that name.
- * @throws {SchemaMismatchError} the header is uncertain.
+ * Refuses a header that has an alternative, that looks like data, or that is followed by a second header.
+ * @param missing the user's spellings of a missing value.
+ * @throws {SchemaMismatchError}
  */
 export function requireCertainHeader(
   path: string,
   header: SampleRow,
-  rival: SampleRow | undefined,
+  alternative: SampleRow | undefined,
   data: readonly SampleRow[],
   missing: readonly string[] = [],
 ): void {
   const { line } = header
-  if (rival !== undefined) {
+  if (alternative !== undefined) {
     throw new SchemaMismatchError(
-      `${path}:${line} can be the header, or a title above the header in line ${rival.line}; set headerLine: ${line} or headerLine: ${rival.line}`,
+      `${path}:${line} can be the header, or a title above the header in line ${alternative.line}; set headerLine: ${line} or headerLine: ${alternative.line}`,
     )
   }
   if (looksLikeData(header, data)) {
@@ -218,7 +254,10 @@ export function requireCertainHeader(
   )
 }
 
-/** A repeated header is left out later, and a cell such as `about 12` makes a record a bad one. */
+/**
+ * Whether the first row of the data is a second header, such as a row of units. A mere repetition of the header does
+ * not count, because the reader skips it. Nor does a row with a digit (`about 12`), which is reported as a bad record.
+ */
 function looksLikeHeader(
   row: SampleRow,
   header: SampleRow,

@@ -1,5 +1,7 @@
 /**
- * Finds the separator and the header of a CSV file in a sample of its first lines.
+ * Finds the separator and the header of a CSV file in a sample of its first lines. The sample is parsed with each
+ * candidate separator, and the one that gives the most rows of the header's width wins. Options and Excel's first line
+ * `sep=;` override the detection.
  */
 import { SchemaMismatchError } from '../../../../core/errors/errors.ts'
 import type { CsvOptions } from '../options.ts'
@@ -21,18 +23,22 @@ export interface Layout extends Dialect {
   readonly rows: readonly (readonly string[])[]
 }
 
+/** The sample as it reads with one separator. */
 interface Table {
   readonly delimiter: string
   /** The rows from the header on. */
   readonly rows: readonly SampleRow[]
-  readonly rival: SampleRow | undefined
+  readonly alternative: SampleRow | undefined
   readonly width: number
   /** How many rows have the width of the header. */
   readonly fitting: number
 }
 
 const delimiters = [',', ';', '\t', '|']
+/** How many rows are parsed with each candidate separator. */
 const rowsMax = 200
+/** A line with bad quotes is slow to parse, so the sample ends after this many. */
+const malformedLinesMax = 50
 
 export const filledCount = (cells: readonly string[]): number =>
   cells.reduce((count, cell) => count + (cell.trim() === '' ? 0 : 1), 0)
@@ -43,21 +49,15 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
   const explicit = options.delimiter ?? declared
   const firstLine = options.headerLine ?? (declared ? 2 : 1)
   const hasEscapes = options.escape === '\\'
-  const tables = (explicit ? [explicit] : delimiters).map((delimiter): Table => {
-    const all = parseRows(text, { delimiter, isPadded: false, hasEscapes }, firstLine, rowsMax)
-    const { index, rival }: HeaderChoice =
-      options.headerLine || options.header ? { index: 0 } : findHeader(all)
-    const rows = all.slice(index)
-    const width = rows[0]?.cells.length ?? 0
-    const fits = (row: SampleRow, index: number) =>
-      row.cells.length >= width &&
-      filledCount(row.cells.slice(width)) === 0 &&
-      (index === 0 || !isComment(row))
-    return { delimiter, rows, rival, width, fitting: rows.filter(fits).length }
+  const tables = (explicit ? [explicit] : delimiters).map((delimiter) => {
+    const rows = parseRows(text, { delimiter, isPadded: false, hasEscapes }, firstLine, rowsMax)
+    const isHeaderGiven = Boolean(options.headerLine || options.header)
+    return toTable(delimiter, rows, isHeaderGiven ? { index: 0 } : findHeader(rows))
   })
-  const { delimiter, rows, rival } = chooseTable(path, tables)
+  const { delimiter, rows, alternative } = chooseTable(path, tables)
   const [first] = rows
   if (first === undefined) return undefined
+  // The option `header` alone says that the file has none. With `headerLine`, it renames the columns of that line.
   const hasHeader = options.header === undefined || options.headerLine !== undefined
   if (first.cells.length === 0 && hasHeader) {
     throw new SchemaMismatchError(
@@ -68,6 +68,7 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
     throw new SchemaMismatchError(
       `${path}:${first.line} has ${columnsMax} columns or more; expected fewer`,
     )
+  // A header such as `sku, quantity` shows that the file has spaces after its separators.
   const later = first.cells.slice(1).filter((cell) => cell !== '')
   const isPadded = later.length > 0 && later.every((cell) => cell.startsWith(' '))
   const dialect = {
@@ -78,7 +79,7 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
   const headerEnd = hasHeader ? first.lastLine : firstLine - 1
   const data = parseRows(text, dialect, headerEnd + 1, Number.POSITIVE_INFINITY)
   if (hasHeader && options.headerLine === undefined)
-    requireCertainHeader(path, first, rival, data, options.missing)
+    requireCertainHeader(path, first, alternative, data, options.missing)
   return {
     ...dialect,
     header: options.header ?? first.cells,
@@ -88,13 +89,27 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
   }
 }
 
+function toTable(
+  delimiter: string,
+  sample: readonly SampleRow[],
+  { index, alternative }: HeaderChoice,
+): Table {
+  const rows = sample.slice(index)
+  const width = rows[0]?.cells.length ?? 0
+  const fitting = rows.filter((row, at) => {
+    if (at > 0 && isComment(row)) return false
+    return row.cells.length >= width && filledCount(row.cells.slice(width)) === 0
+  })
+  return { delimiter, rows, alternative, width, fitting: fitting.length }
+}
+
 /** Detects a header such as `"sku", "quantity"`, whose spaces the cursor has dropped. */
 function hasPaddedQuotes(text: string, delimiter: string, { line, cells }: SampleRow): boolean {
   const header = text.split(/\r\n?|\n/, line).at(-1) ?? ''
   return cells.length > 1 && header.split(`${delimiter} `).length === cells.length
 }
 
-/** A line that is not CSV has no cells. */
+/** Returns the rows from `firstLine` on that are not blank. A line with bad quotes becomes a row without cells. */
 function parseRows(
   text: string,
   dialect: Dialect,
@@ -103,36 +118,49 @@ function parseRows(
 ): SampleRow[] {
   const cursor = new Cursor(text, dialect)
   const rows: SampleRow[] = []
-  let isSetOff = false
-  let failures = 0
-  for (let line = 1; cursor.position < text.length && rows.length < countMax && failures < 50; ) {
-    const isRecord = line >= firstLine && cursor.next() === 'record'
-    if (!isRecord) cursor.skipLine()
-    const cells = isRecord ? cursor.fields.slice(0, cursor.count) : []
-    const lastLine = isRecord ? line + cursor.lines - 1 : line
-    const filled = isRecord ? filledCount(cells) : 1
-    if (line >= firstLine && !isRecord) failures += 1
-    if (line >= firstLine && filled > 0) rows.push({ cells, filled, line, lastLine, isSetOff })
-    isSetOff = filled === 0 || /^(#|\/\/|```)/.test(cells[0] ?? '')
-    line = lastLine + 1
+  let followsBlank = false
+  let malformedLines = 0
+  for (let line = 1; cursor.position < text.length; ) {
+    if (rows.length >= countMax || malformedLines >= malformedLinesMax) break
+    if (line >= firstLine && cursor.next() === 'record') {
+      const cells = cursor.fields.slice(0, cursor.count)
+      const filled = filledCount(cells)
+      const lastLine = line + cursor.lines - 1
+      if (filled > 0) rows.push({ cells, filled, line, lastLine, followsBlank })
+      followsBlank = filled === 0 || /^(#|\/\/|```)/.test(cells[0] ?? '')
+      line = lastLine + 1
+      continue
+    }
+    cursor.skipLine()
+    if (line >= firstLine) {
+      malformedLines += 1
+      rows.push({ cells: [], filled: 1, line, lastLine: line, followsBlank })
+    }
+    followsBlank = false
+    line += 1
   }
   return rows
 }
 
+/**
+ * Prefers the table with the most fitting rows, and then the widest. The first of `tables` is that of the comma, or the
+ * only one.
+ * @throws {SchemaMismatchError} two separators are equally good.
+ */
 function chooseTable(path: string, tables: readonly Table[]): Table {
-  const plain = tables[0] as Table
+  const byComma = tables[0] as Table
   const [best, second] = tables
     .filter(({ width, fitting, rows }) => width > 1 && (fitting > 1 || rows.length === 1))
     .sort((one, other) => other.fitting - one.fitting || other.width - one.width)
   if (best === undefined)
     return tables.find(({ width }) => width > 1) ?? requireNoTitle(path, tables)
   if (best.fitting !== second?.fitting) return best
-  // `Price, EUR;Weight, kg` above decimal commas.
+  // `Price, EUR;Weight, kg` above decimal commas splits as well at its commas, and into one more column.
   const hasUnits = best.rows[0]?.cells.slice(1).every((cell) => cell.startsWith(' '))
-  if (best === plain && hasUnits && best.width === second.width + 1) return second
+  if (best === byComma && hasUnits && best.width === second.width + 1) return second
   if (best.width !== second.width) return best
   const [one, other] = [best, second].map(({ delimiter }) => JSON.stringify(delimiter))
-  if (best === plain && best.rows.length === 1) return best
+  if (best === byComma && best.rows.length === 1) return best
   throw new SchemaMismatchError(
     `${path}:${best.rows[0]?.line}: the separator can be ${one} or ${other}; set the option delimiter`,
   )
@@ -140,7 +168,7 @@ function chooseTable(path: string, tables: readonly Table[]): Table {
 
 /** The first line has one field. That is a file of one column, unless it reads like a title above a table. */
 function requireNoTitle(path: string, tables: readonly Table[]): Table {
-  const plain = tables[0] as Table
+  const byComma = tables[0] as Table
   for (const { delimiter, rows } of tables.slice(1)) {
     const [first, second, ...rest] = rows
     const width = second?.cells.length ?? 0
@@ -150,5 +178,5 @@ function requireNoTitle(path: string, tables: readonly Table[]): Table {
       `${path}:${first?.line} can be a title above a table with the separator ${JSON.stringify(delimiter)}, or the header of one column; set headerLine: ${second?.line} or delimiter: ','`,
     )
   }
-  return plain
+  return byComma
 }

@@ -1,6 +1,11 @@
 /**
- * The CSV reader: gives the records of a split. A record of several lines stands in the place of its first. If its quotes are
- * wrong, only its first line is bad, and reading goes on with the second.
+ * The CSV reader: gives the records of a split, in batches with one entry for each line, so that errors can name the
+ * line. A record of several lines stands in the place of its first. If its quotes are wrong, only its first line is
+ * bad, and reading goes on with the second.
+ *
+ * Blocks of text pass through two stages. `RecordParser` turns them into records, and wraps those with a label such as
+ * `Total`. `TotalRowFilter` unwraps or drops these, and holds one back until it is known whether it is the file's last
+ * row.
  */
 import { SchemaMismatchError } from '../../../../core/errors/errors.ts'
 import { headBytes, latin1 } from '../../../../core/runtime/reading/encoding.ts'
@@ -19,6 +24,9 @@ import { createTotalClassifier, type Verdict } from './total-row.ts'
 const batchLines = 1_024
 const unclosed = new BadRecord(
   `the line has a quote that is not closed within ${lineBytesMax} characters or before the end of the file; ${escapeHint}`,
+)
+const tooLong = new Ambiguity(
+  `the record has more than ${lineBytesMax} characters; is a quote not closed?`,
 )
 const malformed = new BadRecord(
   `the line has a quote that is not closed, or text after a closing quote; a quote inside quotes must be doubled (""); ${escapeHint}`,
@@ -56,13 +64,10 @@ export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Bat
   const start = split.start === 0 ? 0 : await boundaryAt(split.start)
   const end = file.isSplittable ? await boundaryAt(split.end) : file.sizeBytes
   const nextStart = () => findLineStart(file.read, end, file.sizeBytes)
-  const parser = createRecordParser(
-    layout,
-    createRecordBuilder(split, layout),
-    start === 0 ? layout.headerEnd : 0,
-  )
+  const headerLines = start === 0 ? layout.headerEnd : 0
+  const parser = new RecordParser(layout, createRecordBuilder(split, layout), headerLines)
   const classify = createTotalClassifier(layout, sample.isWhole)
-  const totals = createTotalRowFilter(({ cells, label }, isLast) => {
+  const totals = new TotalRowFilter(({ cells, label }, isLast) => {
     if (input.totalRow === 'keep') return 'keep'
     const verdict = classify(cells, label, isLast)
     // The option is about totals, so it does not drop a company with ordinary numbers.
@@ -71,22 +76,23 @@ export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Bat
   })
 
   for await (const block of file.blocks(start, end)) {
-    for (const batch of typeof block === 'string'
-      ? parser.push(block)
-      : parser.end(file.reject(block)))
-      yield totals.pass(batch)
+    const batches = typeof block === 'string' ? parser.push(block) : parser.skip(file.reject(block))
+    for (const batch of batches) yield totals.pass(batch)
   }
-  for (const batch of parser.push('', true)) yield totals.pass(batch)
-  if (parser.isOpen() && (await closesAfter(file, layout, await nextStart()))) {
+  for (const batch of parser.parse(false)) yield totals.pass(batch)
+  // If the open quote closes in the next split, the boundary was put inside a record, and the next task misreads it.
+  if (parser.hasOpenQuote && (await closesAfter(file, layout, await nextStart()))) {
     const reason =
       'a quoted field with line breaks is too long to be found at the border between two tasks'
     yield [...totals.end(false), new Ambiguity(`${reason}; set multiline: true`)]
   }
-  for (const batch of parser.end()) yield totals.pass(batch)
-  if (totals.isWaiting()) yield totals.end(await hasNoRow(file, layout, await nextStart()))
+  for (const batch of parser.parse(true)) yield totals.pass(batch)
+  if (totals.isWaiting) yield totals.end(await hasNoRow(file, layout, await nextStart()))
 }
-
-/** The sample lacks its unreadable lines, so none of them may be where the header could be. */
+/**
+ * Unreadable lines are blank in the sample. If one of them could be the header, the wrong row would be chosen, so that
+ * fails.
+ */
 function readLayout(file: TextFile, sample: Sample, input: CsvOptions): Layout | undefined {
   const { text, unreadable } = sample
   if (unreadable === undefined) return detectLayout(file.path, text, input)
@@ -120,103 +126,138 @@ async function hasNoRow(file: TextFile, layout: Layout, position: number): Promi
   return true
 }
 
-function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLines: number) {
-  let linesToSkip = headerLines
-  /** The unparsed text, from the start of a record whose quote is still open. */
-  let open = ''
-  /** That text is parsed again only after its length has doubled. */
-  let parseAtLength = 0
-  let isBelowLabel = false
+class RecordParser {
+  readonly #layout: Layout
+  readonly #buildRecord: RecordBuilder
+  /** The lines of the title and the header that have not been passed yet. */
+  #linesToSkip: number
+  /** After `parse`, this is empty or begins with a record whose quote is still open. */
+  #unparsed = ''
+  /** An open record is parsed again only after the text has doubled, which keeps the work linear. */
+  #parseAtLength = 0
+  /** Whether the last row, apart from footnotes, had a label such as `Total`. */
+  #isBelowLabel = false
 
-  function toEntry(fields: readonly string[], count: number, record: unknown): unknown {
-    if (layout.header.length < 2 || !(isBelowLabel || mayHaveLabel(fields, count))) return record
-    const cells = fields.slice(0, count)
-    if (isBelowLabel && filledCount(cells) <= 1)
-      return isRecord(record) ? new Footnote(record) : record
-    const label = findTotalLabel(cells)
-    isBelowLabel = label !== undefined
-    return label ? new LabelledRow(cells, label, record) : record
+  constructor(layout: Layout, buildRecord: RecordBuilder, headerLines: number) {
+    this.#layout = layout
+    this.#buildRecord = buildRecord
+    this.#linesToSkip = headerLines
   }
 
-  /** Fills the batch until the text ends, the batch is full, or a line with bad quotes is rejected, which is slow. */
-  function fill(cursor: Cursor, batch: Batch, isLast: boolean): 'open' | 'more' {
-    const { text, fields } = cursor
-    for (; linesToSkip > 0 && cursor.position < text.length; linesToSkip--) {
+  /** Valid after `parse`. */
+  get hasOpenQuote(): boolean {
+    return this.#unparsed !== ''
+  }
+
+  /** @param block whole lines. */
+  push(block: string): Iterable<Batch> {
+    this.#unparsed += block
+    return this.#unparsed.length >= this.#parseAtLength ? this.parse(false) : []
+  }
+
+  /** Passes a line that could not be decoded. Its quotes are unknown, so an open record ends before it. */
+  *skip(line: BadRecord): Generator<Batch> {
+    yield* this.parse(true)
+    const isAboveData = this.#linesToSkip > 0
+    this.#linesToSkip -= 1
+    yield [isAboveData ? undefined : line]
+  }
+
+  /** @param isLast no text follows that could close a quote, so an open one makes its line a bad record. */
+  *parse(isLast: boolean): Generator<Batch> {
+    const cursor = new Cursor(this.#unparsed, this.#layout)
+    for (let state = 'more'; state === 'more' && cursor.position < cursor.text.length; ) {
+      const batch: Batch = []
+      state = this.#fill(cursor, batch, isLast)
+      yield batch
+    }
+    this.#unparsed = cursor.text.slice(cursor.position)
+    this.#parseAtLength = Math.min(2 * this.#unparsed.length, lineBytesMax + 1)
+  }
+
+  /**
+   * Fills the batch until the text ends, the batch is full, or a line with bad quotes is rejected, which is slow.
+   * @returns `open` if the next record needs more text.
+   */
+  #fill(cursor: Cursor, batch: Batch, isLast: boolean): 'open' | 'more' {
+    const { text } = cursor
+    for (; this.#linesToSkip > 0 && cursor.position < text.length; this.#linesToSkip--) {
       cursor.skipLine()
       batch.push(undefined)
     }
     while (cursor.position < text.length && batch.length < batchLines) {
       const from = cursor.position
       const status = cursor.next()
-      if (status === 'record' && (cursor.lines === 1 || cursor.position - from <= lineBytesMax)) {
-        batch.push(toEntry(fields, cursor.count, buildRecord(fields, cursor.count)))
-        for (let line = 1; line < cursor.lines; line++) batch.push(undefined)
-      } else if (status === 'record') {
-        batch.push(
-          new Ambiguity(
-            `the record has more than ${lineBytesMax} characters; is a quote not closed?`,
-          ),
-        )
-      } else if (status === 'open' && !isLast && text.length - from <= lineBytesMax) {
-        return 'open'
-      } else {
+      if (status !== 'record') {
+        const mayCloseLater = status === 'open' && !isLast && text.length - from <= lineBytesMax
+        if (mayCloseLater) return 'open'
         batch.push(status === 'open' ? unclosed : malformed)
         cursor.skipLine()
         break
       }
+      if (cursor.lines > 1 && cursor.position - from > lineBytesMax) {
+        batch.push(tooLong)
+        continue
+      }
+      batch.push(this.#toEntry(cursor.fields, cursor.count))
+      for (let line = 1; line < cursor.lines; line++) batch.push(undefined)
     }
     return 'more'
   }
 
-  function* parseBatches(isLast: boolean): Generator<Batch> {
-    const cursor = new Cursor(open, layout)
-    for (let state = 'more'; state === 'more' && cursor.position < open.length; ) {
-      const batch: Batch = []
-      state = fill(cursor, batch, isLast)
-      yield batch
-    }
-    open = open.slice(cursor.position)
-    parseAtLength = Math.min(2 * open.length, lineBytesMax + 1)
-  }
-
-  return {
-    push(block: string, isForced = false): Iterable<Batch> {
-      open += block
-      return isForced || open.length >= parseAtLength ? parseBatches(false) : []
-    },
-    isOpen: () => open !== '',
-    /** @param line a line that follows, whose quotes are unknown. */
-    *end(line?: BadRecord): Generator<Batch> {
-      yield* parseBatches(true)
-      if (!line) return
-      const isSkipped = linesToSkip > 0
-      linesToSkip -= 1
-      yield [isSkipped ? undefined : line]
-    },
+  /** Builds the record, and wraps it if `TotalRowFilter` must look at it. */
+  #toEntry(fields: readonly string[], count: number): unknown {
+    const record = this.#buildRecord(fields, count)
+    if (this.#layout.header.length < 2) return record
+    if (!this.#isBelowLabel && !mayHaveLabel(fields, count)) return record
+    const cells = fields.slice(0, count)
+    if (this.#isBelowLabel && filledCount(cells) <= 1)
+      return isRecord(record) ? new Footnote(record) : record
+    const label = findTotalLabel(cells)
+    this.#isBelowLabel = label !== undefined
+    return label ? new LabelledRow(cells, label, record) : record
   }
 }
 
-function createTotalRowFilter(classify: (row: LabelledRow, isLast: boolean) => Verdict) {
-  /** A labelled row, and the lines without a record after it. */
-  let waiting: Batch = []
-  const isWrapped = (entry: unknown) => entry instanceof LabelledRow || entry instanceof Footnote
-  function unwrap(entry: unknown, isLast: boolean): unknown {
-    if (!(entry instanceof LabelledRow)) return entry instanceof Footnote ? entry.record : entry
-    const verdict = classify(entry, isLast)
-    if (verdict !== 'unclear') return verdict === 'keep' ? entry.record : undefined
+const isWrapped = (entry: unknown): boolean =>
+  entry instanceof LabelledRow || entry instanceof Footnote
+
+class TotalRowFilter {
+  readonly #classify: (row: LabelledRow, isLast: boolean) => Verdict
+  /** Empty, or a labelled row that may be the file's last, and the blank lines, bad lines and footnotes after it. */
+  #waiting: Batch = []
+
+  constructor(classify: (row: LabelledRow, isLast: boolean) => Verdict) {
+    this.#classify = classify
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0
+  }
+
+  /** Returns the entries that can be decided now, in their order. */
+  pass(next: Batch): Batch {
+    if (!this.isWaiting && !next.some(isWrapped)) return next
+    const batch = this.#waiting.concat(next)
+    const last = batch.findLastIndex((entry) => isRecord(entry) && !(entry instanceof Footnote))
+    // The limit bounds the memory for a file that ends in a great many blank lines.
+    const mustWait = batch[last] instanceof LabelledRow && batch.length - last < headBytes
+    this.#waiting = mustWait ? batch.splice(last) : []
+    return batch.map((entry) => this.#unwrap(entry, false))
+  }
+
+  /** Returns the entries that wait. @param isLastRow whether no row follows in the file. */
+  end(isLastRow: boolean): Batch {
+    return this.#waiting.map((entry) => this.#unwrap(entry, isLastRow))
+  }
+
+  #unwrap(entry: unknown, isLast: boolean): unknown {
+    if (entry instanceof Footnote) return entry.record
+    if (!(entry instanceof LabelledRow)) return entry
+    const verdict = this.#classify(entry, isLast)
+    if (verdict === 'keep') return entry.record
+    if (verdict === 'skip') return undefined
     const row = isLast ? 'the last row' : 'the row'
     return new Ambiguity(`${row} may be a row of totals; set totalRow: 'skip' or 'keep'`)
-  }
-  return {
-    pass(next: Batch): Batch {
-      if (waiting.length === 0 && !next.some(isWrapped)) return next
-      const batch = waiting.concat(next)
-      const last = batch.findLastIndex((entry) => isRecord(entry) && !(entry instanceof Footnote))
-      const waits = batch[last] instanceof LabelledRow && batch.length - last < headBytes
-      waiting = waits ? batch.splice(last) : []
-      return batch.map((entry) => unwrap(entry, false))
-    },
-    isWaiting: () => waiting.length > 0,
-    end: (isLastRow: boolean): Batch => waiting.map((entry) => unwrap(entry, isLastRow)),
   }
 }

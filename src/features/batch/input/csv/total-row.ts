@@ -1,6 +1,13 @@
 /**
- * The rows of totals that spreadsheets put below the data. Counted as records they double every sum, but `Total` is also the
- * name of a company, so the label alone is not enough.
+ * Recognizes the rows of totals that spreadsheets put below the data. Counted as records they double every sum, but
+ * `Total` is also the name of a company, so the label (`total-label.ts`) is not enough.
+ *
+ * Each cell of a labelled row is compared with the column above it (`relationOf`), and the relations together give a
+ * verdict (`weigh`): `skip` a total, `keep` a record, or `unclear`, which fails the job and asks for the option
+ * `totalRow`.
+ *
+ * The only rows to compare with are those of the sample at the start of the file. Every task has the same sample, so
+ * the verdict does not depend on how the file is split.
  */
 import { usualMissing } from '../types/column-types.ts'
 import { type Decimal, isNumber, normalizeNumber } from '../types/numbers.ts'
@@ -16,21 +23,24 @@ const outweighedRowsMin = 5
 const withoutUnit = (cell = ''): string =>
   cell.replace(/^[A-Z]{3} | [A-Z]{3}$|\s?[\p{Sc}%]\s?/gu, '').trim()
 
-/**
- * What a cell of a labelled row is to the column above it. A `rank` continues 1, 2, 3. A number is `smaller` if one cell above
- * exceeds it. A `suspect` is likely in a total but proves none: a formula, more than the sum, or a rank that is also the sum.
- */
+/** How a cell of a labelled row relates to the column above it. */
 type Relation =
+  /** The sum of the column, within rounding. */
   | 'sum'
   | 'mean'
+  /** The next number of a column that counts 1, 2, 3. */
   | 'rank'
+  /** Likely in a total, but no proof: a formula, more than the sum, or the 3 that is both rank and sum of 1 and 2. */
   | 'suspect'
+  /** Any other number that could be a total. */
   | 'larger'
+  /** A number that cannot be a total, because a cell above exceeds it and none is negative. */
   | 'smaller'
   | 'text'
+  /** Missing in a column that is otherwise filled, which is typical of a total. */
   | 'gap'
+  /** No evidence: missing in a column with other gaps, or zero below zeros. */
   | 'empty'
-
 /** The numbers of a column, read with one decimal separator. */
 interface Numbers {
   readonly decimal: Decimal
@@ -44,6 +54,7 @@ interface Column {
   readonly hasGaps: boolean
   /** The next cell, if the column counts 1, 2, 3. */
   readonly nextRank: string | undefined
+  /** One for each decimal separator with which all numbers of the column can be read. */
   readonly readings: readonly Numbers[]
 }
 
@@ -52,7 +63,7 @@ interface Above {
   readonly count: number
   readonly columns: readonly Column[]
   readonly labelled: readonly Cells[]
-  /** Whether no row is missing. */
+  /** Whether these are all the rows above. In a large file they are only the first ones. */
   readonly isWhole: boolean
 }
 
@@ -64,23 +75,35 @@ const grandTotalsMax = 8
  * @param isWhole whether the layout holds all rows of the file.
  */
 export function createTotalClassifier(layout: Layout, isWhole: boolean) {
-  const { header } = layout
-  const byWidth = new Map<number, ReturnType<typeof classifySample>>()
+  const samplesByWidth = new Map<number, ReturnType<typeof classifySample>>()
+
+  function sampleOf(width: number) {
+    let sample = samplesByWidth.get(width)
+    if (sample === undefined) {
+      const rows = layout.rows.filter((row) => row.length === width && row[0] !== layout.header[0])
+      sample = classifySample(rows, isWhole)
+      samplesByWidth.set(width, sample)
+    }
+    return sample
+  }
+
   return (cells: Cells, label: TotalLabel, isLast: boolean): Verdict => {
-    const rows = () =>
-      layout.rows.filter((row) => row.length === cells.length && row[0] !== header[0])
-    const sample = byWidth.get(cells.length) ?? classifySample(rows(), isWhole)
-    byWidth.set(cells.length, sample)
-    const known = isWhole || !isLast ? sample.verdicts.get(JSON.stringify(cells)) : undefined
+    const sample = sampleOf(cells.length)
+    // The last row of a large file lies beyond the sample, even if an equal row is in it.
+    const mayBeInSample = isWhole || !isLast
+    const known = mayBeInSample ? sample.verdicts.get(JSON.stringify(cells)) : undefined
     if (known !== undefined) return known
     const verdict = classify(cells, label, sample.all)
-    // The rows that a subtotal adds up are out of sight.
+    // A row beyond the sample may be a subtotal of rows that are beyond it too.
     const mayBeSubtotal = sample.hasTotals && cells.filter(isText).length === 1
     return verdict === 'keep' && mayBeSubtotal ? 'unclear' : verdict
   }
 }
 
-/** A task does not know the number of a row, so equal rows get one verdict. */
+/**
+ * Classifies each labelled row of the sample, as a grand total and as a subtotal. The verdicts are keyed by the row's
+ * cells, because a task does not know the number of a row. Equal rows with different verdicts are `unclear`.
+ */
 function classifySample(rows: readonly Cells[], isWhole: boolean) {
   const labels = rows.map(findTotalLabel)
   const places = rows.flatMap((_, index) => (labels[index] ? [index] : []))
@@ -97,14 +120,16 @@ function classifySample(rows: readonly Cells[], isWhole: boolean) {
     const cells = rows[index] as Cells
     const label = labels[index] as TotalLabel
     const found: Verdict[] = []
-    if (number >= places.length - grandTotalsMax)
-      found.push(classify(cells, label, summarize(0, index)))
+    const mayBeGrandTotal = number >= places.length - grandTotalsMax
+    if (mayBeGrandTotal) found.push(classify(cells, label, summarize(0, index)))
     // Among many records with other text, one is the sum of its neighbours by chance.
-    if (label.isNeverName || cells.filter(isText).length === 1)
-      found.push(classify(cells, label, summarize((places[number - 1] ?? -1) + 1, index)))
+    const mayBeSubtotal = label.isNeverName || cells.filter(isText).length === 1
+    const groupStart = (places[number - 1] ?? -1) + 1
+    if (mayBeSubtotal) found.push(classify(cells, label, summarize(groupStart, index)))
     const verdict = (['skip', 'unclear'] as const).find((one) => found.includes(one)) ?? 'keep'
     const key = JSON.stringify(cells)
-    verdicts.set(key, (verdicts.get(key) ?? verdict) === verdict ? verdict : 'unclear')
+    const earlier = verdicts.get(key) ?? verdict
+    verdicts.set(key, earlier === verdict ? verdict : 'unclear')
   }
   const hasTotals = [...verdicts.values()].some((verdict) => verdict !== 'keep')
   return { verdicts, hasTotals, all: summarize(0, rows.length, isWhole) }
@@ -128,7 +153,7 @@ function toColumn(cells: Cells): Column {
 
 function classify(cells: Cells, label: TotalLabel, above: Above): Verdict {
   const verdict = above.count === 0 ? 'keep' : weigh(cells, label, above)
-  // It may add up other rows than these.
+  // A row named `Subtotal` is never a record. If its numbers do not fit, it may add up other rows than these.
   return verdict === 'keep' && label.isNeverName && cells.some(isNumber) ? 'unclear' : verdict
 }
 
@@ -141,7 +166,8 @@ function weigh(cells: Cells, label: TotalLabel, above: Above): Verdict {
   const has = (...kinds: Relation[]) => relations.some((relation) => kinds.includes(relation))
   const isAllLabelled = labelled.length === count
   const isUnanimous = has('sum') && !has('rank', 'suspect', 'larger', 'smaller', 'text')
-  // The sum of one row is that row, the sum of a large file is known only in part, and a record can be a sum by chance.
+  // A sum alone is no proof in four cases: the sum of one row is that row, the sum of a large file is known only in
+  // part, a record with a name can be a sum by chance, and the rows above may all have such names.
   const needsGap = count === 1 || !isWhole || label.mayBeName || isAllLabelled
   if (isUnanimous && (has('gap') || !needsGap)) return 'skip'
   if (has('sum')) return 'unclear'
@@ -165,9 +191,11 @@ function relationOf(cell: string, column: Column, isWhole: boolean): Relation {
     return total === undefined ? [] : [compare(total, numbers, isWhole)]
   })
   const order = ['sum', 'mean', 'suspect', 'larger', 'smaller', 'empty'] as const
+  // Of the readings with a decimal point and a decimal comma, the one that points most to a total counts.
   return order.find((relation) => relations.includes(relation)) ?? 'larger'
 }
 
+/** @param text a number in JavaScript's notation. Its decimal places tell how it was rounded. */
 function compare(text: string, { count, sum, min, max }: Numbers, isWhole: boolean): Relation {
   const total = Number(text)
   const varies = min < total || max > total

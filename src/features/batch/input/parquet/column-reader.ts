@@ -1,6 +1,10 @@
 /**
- * Reads a top-level column of a row group by ranges of rows. Of each of its leaves it holds the dictionary, and the bytes of
- * one page.
+ * Reads a top-level column of a row group by ranges of rows. Of each of its leaves it holds the dictionary, and the
+ * bytes of one page.
+ *
+ * Parquet stores each leaf of a nested column as a sequence of entries with two levels (Melnik et al., "Dremel", 2010).
+ * The repetition level is 0 where a new row begins. The definition level tells how much of the path to the leaf is
+ * present, and only an entry with the highest one has a value.
  */
 import type { SchemaTree } from 'hyparquet'
 import type { ChunkPage, ChunkPages } from './chunk-pages.ts'
@@ -66,6 +70,7 @@ function createLeafReader(
 ): (rows: number) => Promise<LeafRange> {
   let dictionary: Values | undefined
   let current: OpenPage | undefined
+  /** Shared by all ranges without nulls, which saves an array for each. */
   let allDefined = noLevels
 
   function takeDefinition({ definition: levels }: OpenPage, entries: number, levelMax: number) {
@@ -143,6 +148,10 @@ async function openPage(
   dictionary: Values | undefined,
 ): Promise<OpenPage> {
   let bytes = body
+  /**
+   * In a page of version 1, the levels precede the values, each kind with its length. Version 2 has the lengths in the
+   * header.
+   */
   function takeSection(levelMax: number): Uint8Array {
     if (levelMax === 0) return bytes.subarray(0, 0)
     const length = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getUint32(0, true)

@@ -32,14 +32,16 @@ const shortFraction = /^-?\d{1,15}\.\d+$/
 export function createCellParser(column: Column): CellParser {
   const { name, type, missing, decimal } = column
   const parse = parsers[type]
+  // Plain numbers are by far the most common cells, and skip the general parser.
   const takesIntegers = (type === 'number' || type === 'integer') && missing === undefined
   const takesFractions = takesIntegers && type === 'number' && decimal === '.'
   return (cell) => {
     if (takesIntegers && shortInteger.test(cell)) return Number(cell)
     if (takesFractions && shortFraction.test(cell)) return Number(cell)
     const text = cell.trim()
-    if (text === '' || (missing?.includes(text) ?? (type !== 'string' && usualMissing.test(text))))
-      return null
+    if (text === '') return null
+    const isMissing = missing?.includes(text) ?? (type !== 'string' && usualMissing.test(text))
+    if (isMissing) return null
     const value = parse(text, column)
     if (!(value instanceof BadRecord)) return value
     const reason = `the column "${name}" has the form ${shownValue(formOf(text))}${value.reason}`
@@ -50,8 +52,10 @@ export function createCellParser(column: Column): CellParser {
 /** `1.500 kg` becomes `9.999 aa`, which shows what is wrong with a cell, and not its value. */
 const formOf = (text: string): string => text.replace(/\p{N}/gu, '9').replace(/\p{L}/gu, 'a')
 
+/** The reasons of the parsers are only the end of a sentence, which `createCellParser` begins with the column's name. */
 const expected = (what: string) => new BadRecord(`; expected ${what}`)
 
+/** Returns the number in JavaScript's notation. Without a known decimal separator, both readings of it must agree. */
 function numberText(text: string, { decimal }: Column): string | BadRecord {
   const point = normalizeNumber(text, '.')
   const comma = normalizeNumber(text, ',')
@@ -82,8 +86,9 @@ function parseNumber(text: string, column: Column): number | BadRecord {
   const isFloat =
     digits === undefined ||
     (zeros !== undefined && (`${value}` === digits || BigInt(value) === BigInt(digits)))
-  const isWhole = column.type === 'integer' || !isFloat
-  if (!isWhole || Number.isSafeInteger(value)) return value
+  // A float may be rounded, but a number that is meant as an integer must be exact.
+  const mustBeExact = column.type === 'integer' || !isFloat
+  if (!mustBeExact || Number.isSafeInteger(value)) return value
   if (!Number.isInteger(value)) return expected('an integer')
   return new Ambiguity(
     ", which is past 2^53 and would be rounded; use the type 'bigint' or 'string'",
@@ -103,6 +108,7 @@ const parsers: Record<ColumnType, (text: string, column: Column) => unknown> = {
   boolean: (text) => booleans.get(text.toLowerCase()) ?? expected('true, false, yes, no, 1 or 0'),
   date(cell, { dateOrder, yearMin }) {
     const text = withCentury(cell, yearMin)
+    // Without a known order, a date is accepted if it has only one valid reading, or if both readings agree.
     const one = parseInstant(text, dateOrder ?? 'dmy')
     const other = dateOrder || /^\d{4}/.test(text) ? one : parseInstant(text, 'mdy')
     const atMs = one ?? other

@@ -137,7 +137,9 @@ function createMemberCalls(
 ): Omit<Member, 'close'> {
   const { peers, replica } = options
   const { process, incarnation } = peers.self
+  /** Counts this incarnation's entries. Their tags let the replica recognize the one that `append` waits for. */
   let entries = 0
+  /** It stays set after a removal, which stops the log instead. */
   let hasJoined = false
 
   function whyNoMember(): Error | undefined {
@@ -177,6 +179,8 @@ function createMemberCalls(
     },
     async requireWritable() {
       requireJoined()
+      // An entry of a new version stops the members that do not know it, so the first one waits for a majority that
+      // does.
       if (version <= replica.version) return
       const descriptions = await Promise.all(log.status().members.map(peers.describe))
       const upgraded = descriptions.filter(

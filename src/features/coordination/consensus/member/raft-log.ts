@@ -91,6 +91,7 @@ function networkByName({ node, peers, groupId }: LogOptions): {
 } {
   const { runtime, observer, endpoint, namespace } = node
   const { tls } = endpoint
+  // With secrets but no TLS, the Raft port is protected by a random key, which the others learn with its address.
   const key = node.encryption.isOn && !tls ? runtime.random.id('raft-key') : undefined
   function securedBy(shared: string | undefined): Network {
     const credentials =

@@ -1,8 +1,15 @@
 /**
- * This member's replica of the state, with the results of the latest ids. Log entries and snapshots are stored formats: JSON,
- * encrypted if the node has `secrets`.
+ * This member's replica of the state. The log calls `apply` for each entry, which is a batch of commands, and
+ * `snapshot` and `restore` for compaction. Entries and snapshots are stored formats: JSON, encrypted if the node has
+ * `secrets`.
  *
- * A replica throws if continuing would make it diverge from the others. Its host then stops, and the log is kept.
+ * Everything that `apply` does must be deterministic, and may depend only on the entry and the replica. That includes
+ * the cache of results by id, which makes a repeated command take effect once.
+ *
+ * The user's `apply` may break that rule, or change between two runs. So the replica keeps digests of its state and
+ * results. They are compared with those of the other members (`verifier.ts`), and during a replay with those of its own
+ * earlier run (`expected`). A replica throws if continuing would make it diverge. Its host then stops, and the log is
+ * kept.
  */
 
 import { errorFields, errorText } from '../../../../core/errors/describe-error.ts'
@@ -104,6 +111,7 @@ export class Replica {
   snapshotBytes = 0
   /** The size of the state as JSON, when it was last digested, stored or measured. */
   stateBytes = 0
+  /** The value of `applied` at which `stateBytes` was last measured exactly. */
   private measuredAt = -1
   /** Why the state must not be used any more. */
   failure: Error | undefined
@@ -112,6 +120,7 @@ export class Replica {
   private expected: readonly Checkpoint[]
   private readonly node: HoldfastNode
   private readonly definition: Definition
+  /** The digest of the first state. */
   private readonly initial: string
   private answers = new ResultCache()
 
@@ -163,7 +172,8 @@ export class Replica {
     const [head, commands] = this.decode<Entry>('entry', entry)
     const { version, tag, idsMax, initial, first } = head
     if (this.applied === 0 && initial !== this.initial) this.adoptInitialState(first)
-    // Repeats are not compared, because the wording of refusals can decide which results a member has evicted.
+    // Only new results go into the digest. Cached ones do not, because the wording of refusals can decide which results
+    // a member has evicted.
     const computed: string[] = []
     const results = commands.map(([command, id]) => {
       const run = (): string => {
@@ -257,6 +267,7 @@ export class Replica {
     }
   }
 
+  /** Adds the entry to the digests, and compares them with those of the earlier run if it has a checkpoint here. */
   private verifyReplay(results: readonly string[]): void {
     const { applied } = this
     const earlier = this.expected[0]?.applied === applied ? this.expected[0] : undefined
@@ -271,7 +282,10 @@ export class Replica {
     throw this.failure
   }
 
-  /** `apply` can see the order of properties, so all members take the order that the log has. */
+  /**
+   * The first entry's proposer has another text of `initial` than this member. If only the order of properties differs,
+   * all members take the proposer's, because `apply` can see that order.
+   */
   private adoptInitialState(first: unknown): void {
     if (first === undefined || sortedJson(first) !== sortedJson(this.state)) {
       throw new ConfigurationError(
@@ -281,6 +295,10 @@ export class Replica {
     this.state = first
   }
 
+  /**
+   * Runs a command unless its id has run. The fingerprints detect an id that is reused for another command; the sorted
+   * one accepts the same command with its properties in another order.
+   */
   private runOnce(command: unknown, id: string, run: () => string): string {
     const fingerprintOf = (text: string): string =>
       text.length < digestLength ? text : digestOf(this.node, text)

@@ -54,7 +54,9 @@ export function createVerifier(
   const { clock, timers } = node.runtime
   const { digests } = replica
   const disputes = trackOutage(node, { task: `comparing the members of ${subject}` })
+  /** A majority agrees with the first so many entries. */
   let confirmed = 0
+  /** The position at which a difference from another member last started a check, so that it starts only one. */
   let suspectedAt = 0
   let isClosed = false
   let timer: Timer | undefined
@@ -63,6 +65,10 @@ export function createVerifier(
     stop = resolve
   })
 
+  /**
+   * Polls the others until the entries that are applied now are confirmed. It polls at least once, whatever `withinMs`
+   * is.
+   */
   async function confirm(withinMs: number): Promise<void> {
     const { applied } = replica
     const own = digests.latest()

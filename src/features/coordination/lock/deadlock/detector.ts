@@ -1,6 +1,10 @@
 /**
- * A node's deadlock detector. In each round it publishes the node's long waits, reads what they depend on, and fails those
- * that are the victim of a confirmed deadlock. Without a long wait, it does not call the store.
+ * A node's deadlock detector. In each round it publishes the node's long waits, reads the waits of other processes that
+ * they depend on, and looks for cycles in that wait-for graph. Without a long wait, it does not call the store.
+ *
+ * Every process picks the same victim in a deadlock, its youngest wait, and only the process of that wait fails it. The
+ * graph is no atomic snapshot and can show a cycle that never existed, so a deadlock must be seen again before it
+ * counts as confirmed.
  */
 
 import { HoldfastError } from '../../../../core/errors/errors.ts'
@@ -130,6 +134,7 @@ export class Detector {
     for (const longWait of own) this.#judge(longWait, stuck)
   }
 
+  /** Fails the wait if it is the victim of a confirmed deadlock. */
   #judge({ wait, holds, published }: LongWait, stuck: ReadonlyMap<string, SeenWait>): void {
     const { clock } = this.#node.runtime
     // It may have ended while the graph was read.
@@ -141,6 +146,7 @@ export class Detector {
     }
     wait.suspicion = addSighting(wait.suspicion, deadlock, clock.monotonicMs())
     if (!wait.suspicion.isConfirmed) return
+    // A key that was released since the round began may have broken the cycle.
     const hasReleased = wait.holds().length < holds.length
     if (hasReleased) return
     this.#pending.delete(wait)

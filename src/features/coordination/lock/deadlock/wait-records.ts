@@ -13,6 +13,7 @@ export interface PublishedWait {
   readonly process: string
   /** The lease name that it waits for. */
   readonly path: string
+  /** The wait cannot end if this many permits are never released: 1 for a lock. */
   readonly blockedAt: number
   /** For a nested call: the holds that it waits for, with their counts. Otherwise the store knows them. */
   readonly siblings?: readonly (readonly [string, number])[]

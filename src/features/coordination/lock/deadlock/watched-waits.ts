@@ -1,5 +1,11 @@
 /**
  * Describes waits to the detector: what the task holds, and what blocks it. A task that holds nothing is not watched.
+ *
+ * A task's holds are the grants of its frames, the calls of `run` around it in the async context. A frame counts only
+ * if it awaits this call, because otherwise it can end, and release its key, while the call still waits.
+ *
+ * There are two kinds of wait: for a lease of the store, and for a turn among the nested calls inside a key that is
+ * already held.
  */
 
 import { HoldfastError } from '../../../../core/errors/errors.ts'
@@ -67,10 +73,11 @@ export function watchTurn(
   const acquired = [...outer.children].filter(({ isAcquired }) => isAcquired)
   return watch(node, wait, {
     begin,
-    blocked: () => [
-      ...grantsAwaiting(node, frames, wait.call),
-      ...([wait, ...frames].every(({ call }) => isAwaited(call)) ? acquired : []),
-    ],
+    blocked() {
+      const grants = grantsAwaiting(node, frames, wait.call)
+      const isAwaitedByOuter = [wait, ...frames].every(({ call }) => isAwaited(call))
+      return isAwaitedByOuter ? [...grants, ...acquired] : grants
+    },
     target() {
       // The queue is FIFO, so the largest request up to this one decides.
       let needed = 1

@@ -177,6 +177,7 @@ function recordFailure(
   const text = shorten(errorText(error), 500)
   failures.delete(streamId(stream))
   failures.set(streamId(stream), { ...stream, generation, position, revision, id, error: text })
+  // The entry was deleted first, so the map is in the order of the latest failures.
   const [oldest = ''] = failures.keys()
   if (failures.size > parkedMax) failures.delete(oldest)
   return { projection: name, ...stream, id, isRebuild: role === 'next', ...errorFields(error) }
@@ -204,6 +205,7 @@ export async function catchUpKey(
     } catch (error) {
       const [first] = commands
       if (!mayBePoison(projector, error) || first === undefined) throw error
+      // The page is halved until the failing command is alone.
       limit = commands.length >> 1
       if (limit > 0) continue
       if (isTooNew(error)) throw error

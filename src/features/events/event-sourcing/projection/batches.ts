@@ -4,6 +4,9 @@
  *
  * Only the live copy sends jobs and messages, and only for commands that no live copy has applied. The next copy never
  * passes the live one, so all that it applies is a replay.
+ *
+ * The transactions are generators that yield whatever must be awaited, so that one text serves asynchronous clients and
+ * SQLite's synchronous ones. `parked-keys.ts` explains the rows that record what a parked key has missed.
  */
 import { errorText } from '../../../../core/errors/describe-error.ts'
 import { isHoldfastError, UnavailableError } from '../../../../core/errors/errors.ts'
@@ -83,7 +86,12 @@ export function createBatches<Tx>(
 ): Batches {
   const { clock } = node.runtime
 
-  /** @returns the commands that there was time for. */
+  /**
+   * Calls the user's `apply` and `erase` for the commands, until the batch has taken `batchMaxMs`.
+   * @param isReplayed whether a live copy has applied this revision before, so that its jobs and messages are
+   * suppressed.
+   * @returns the commands that it has applied.
+   */
   function* applyInTime(
     { tx, extend }: { readonly tx: Tx; extend(): void },
     copy: Pick<Checkpoint, 'role' | 'generation'>,
@@ -155,6 +163,7 @@ export function createBatches<Tx>(
         const applied = yield* applyInTime({ tx, extend }, copy, source.name, due, isReplayed)
         const last = applied.at(-1)
         if (last !== undefined && applied.length < due.length) {
+          // The time ran out, so the checkpoint and the parked rows must cover only the commands up to `last`.
           rows = holdBack(model, holding, before, batch.slice(0, batch.indexOf(last) + 1)).rows
           moved = yield* joined(tx, advance(model, moved, source.name, last.command))
           if (moved === undefined)
@@ -199,7 +208,10 @@ interface Holding {
   readonly nowMs: number
 }
 
-/** @returns the commands to apply, and the parked rows once the checkpoint has passed the whole batch. */
+/**
+ * Separates the commands that are due from those of parked keys, which are only noted in the key's row.
+ * @returns the commands to apply, and the parked rows as they are once the checkpoint has passed the whole batch.
+ */
 function holdBack(
   model: ModelDefinition,
   { copy, aggregate, hasFailed, nowMs }: Holding,
@@ -212,7 +224,7 @@ function holdBack(
     const { key, revision, isErasure } = decoded.command
     const stream = { aggregate, key }
     const own = findParked(rows, copy.role, stream)
-    // An erasure voids what is waiting.
+    // An erasure makes the skipped commands obsolete, so it is applied and unparks the key.
     const isParked = own !== undefined && !isErasure
     // The next copy must also skip what the live one has not yet sent.
     const isUnsent =

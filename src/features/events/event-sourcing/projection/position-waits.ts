@@ -1,6 +1,9 @@
 /**
- * Read-your-writes: callers wait until the checkpoint has passed their command. They are notified of progress in this process,
- * and share their polls for progress in others.
+ * Read-your-writes: callers wait until the checkpoint has passed their command. They are notified of progress in this
+ * process, and share their polls for progress in others.
+ *
+ * What `run()` returns is the command's `seq`, the number of its row. Checkpoints count positions, which a command may
+ * get only later, so a wait first looks that up (`locate`).
  */
 import {
   CancelledError,
@@ -55,6 +58,7 @@ async function locate(sources: readonly Source[], seq: string): Promise<Target[]
   throw new InvalidArgumentError(`position is "${seq}"; expected one that ${names} returned`)
 }
 
+/** Whether the live copy has the command: the checkpoint has passed it, and did not skip it because its key is parked. */
 async function includes({ live, parked }: Reached, target: Target, seq: string): Promise<boolean> {
   const { source } = target
   if (!hasPassed(live, target)) return false
@@ -81,6 +85,7 @@ export function createPositionWaiter({
 }: Projector): (seq: string, timeoutMs: number, signal: AbortSignal | undefined) => Promise<void> {
   const { timers } = node.runtime
   const subject = `the projection "${name}"`
+  /** The `reject` of every wait, for a shutdown. */
   const stops = subscribers<unknown>()
   stopped.addEventListener('abort', () => stops.notify(stopped.reason))
   let polling: Promise<Reached> | undefined

@@ -257,6 +257,7 @@ function createProjectionPart<Tx>(
       if (stopped.aborted || following !== undefined) return
       unpublish = observer.snapshot(`projections/${name}`, () => readSection(projector))
       const loop = { leases, signal: stopped, label: 'projection' }
+      // One process of this version holds the work lease, and applies the events.
       following = runWithLease(runtime, {
         ...loop,
         name: workLease(name, version),
@@ -266,6 +267,7 @@ function createProjectionPart<Tx>(
           ),
         onError: (error, retryMs) => health.failed(error, { retryMs }),
       })
+      // The presence lease shows that this version is still deployed. Its holder also watches the lag and cleans up.
       void runWithLease(runtime, {
         ...loop,
         name: presenceLease(projector, version),

@@ -1,6 +1,10 @@
 /**
  * The projector: the work of the process that holds the lease of its version. It follows the events into the live copy if that
  * has its version. Otherwise it rebuilds, unless a higher version is still running: the highest running version wins.
+ *
+ * A copy is one set of the projection's tables. Users read the `live` one, and a rebuild fills the `next` one. Each pass of the
+ * loop is either a step of `Takeover`, or a round of events followed by the retries of parked keys and a step of the rebuild
+ * that an erasure may require.
  */
 
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
@@ -44,6 +48,7 @@ export async function isRunning(
   return (await leases.read(presenceLease(projector, version))).length > 0
 }
 
+/** What the projector gets for one term of its lease. */
 export interface Tenure {
   readonly leases: Pick<LeaseStore, 'read'>
   readonly guarded: GuardedWork
@@ -60,6 +65,7 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
   const parkedRetries = new ParkedRetries(projector)
   const erasureRebuilds = new ErasureRebuilds(projector, guarded)
   const unlistens: (() => void)[] = []
+  /** The checkpoint to go on from. It is unset while the live copy is of another version, or must be read again. */
   let live: Checkpoint | undefined
   let refreshedMs = 0
 
@@ -159,6 +165,7 @@ class Takeover {
     }
     if (await this.#mustYield(found)) return pollBackoff.capMs
     if (!projector.hasTables) {
+      // There is nothing to rebuild, so this version continues at the same checkpoint.
       reportRetired(projector, await model.adopt(found.live))
       this.#reset()
       return 0
@@ -241,6 +248,10 @@ class ErasureRebuilds {
     }
   }
 
+  /**
+   * Whether this process should rebuild: a key was erased since the live copy was begun, and no other version is
+   * rebuilding.
+   */
   async #isOwed(live: Checkpoint): Promise<boolean> {
     const { model } = this.#projector
     if ((await model.unerasedGeneration()) < live.generation) return false

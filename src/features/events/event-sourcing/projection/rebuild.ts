@@ -30,6 +30,7 @@ import { findResumed } from './parked-keys.ts'
 import type { RebuildStart } from './tables/copies.ts'
 import { isBusy } from './transactions.ts'
 
+/** `swapped`: the rebuild is complete. `replaced`: another has taken its place. `behind`: more steps are needed. */
 type StepResult = 'swapped' | 'replaced' | 'behind'
 
 const retries = { baseMs: 100, capMs: 5_000 }
@@ -64,6 +65,7 @@ export class Rebuild {
   /** The signal of a caller of `rebuild()`. */
   readonly #caller: AbortSignal | undefined
   readonly #delays: Outage
+  /** Set by the first step, which creates the next copy or resumes an existing one. */
   #start: RebuildStart | undefined
   #maySwap = false
   #failures = 0
@@ -120,6 +122,7 @@ export class Rebuild {
     if (next?.generation !== generation) return 'replaced'
     await model.signature.renew(next)
     this.#reportProgress(live, next, dormant)
+    /** Whether this step brings the next copy level with the live one, for every aggregate. */
     let isComplete = true
     for (const source of sources) {
       const end = endOfHistory(live, dormant, source.name)
@@ -148,6 +151,7 @@ export class Rebuild {
     return this.#swap(live, next)
   }
 
+  /** @param discarded a generation that must not be resumed. */
   async #begin(discarded?: number): Promise<RebuildStart> {
     const { sources, model } = this.#projector
     const { live } = await readSettled(this.#projector)
@@ -157,7 +161,7 @@ export class Rebuild {
     return model.beginRebuild({ heads, signature: model.signature.text(), discarded })
   }
 
-  /** Records the failure of an event in the signature. */
+  /** If an event fails, this marks the rebuild as blocked, so that it is retried less often. */
   #applying<Result>(generation: number, work: Promise<Result>): Promise<Result> {
     return work.catch(async (error: unknown) => {
       // If this fails too, the cause is an outage, and the caller reports the first error.
@@ -219,8 +223,8 @@ export async function rebuildNow(
         if (!rebuild.maySwap) unknownOutcome = undefined
         else if (isUnknown) unknownOutcome = error
         if (!isBusy(error)) failures += 1
-        if (outcomeOf(error) === 'invalid' || failures === failuresMax || signal.aborted)
-          throw error
+        const isFinal = outcomeOf(error) === 'invalid' || failures === failuresMax
+        if (isFinal || signal.aborted) throw error
         delayMs = rebuild.delayMs(error)
         continue
       }

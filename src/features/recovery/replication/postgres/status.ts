@@ -74,6 +74,7 @@ export async function readStatus(query: RunQuery, settings: MemberSettings): Pro
   const logTerm = Number(last?.term ?? 0)
   const isAsElected = row.synchronous === synchronousNames(settings, logTerm) && promised >= logTerm
   const states = ['joining', 'confirming'] as const
+  const roleUnlessStandby = row.fenced ? 'fenced' : 'primary'
   return {
     name,
     address,
@@ -82,7 +83,7 @@ export async function readStatus(query: RunQuery, settings: MemberSettings): Pro
     logTerm,
     logPrimary: last && String(last.server),
     position: BigInt(String(row.position)),
-    role: row.standby ? 'standby' : row.fenced ? 'fenced' : 'primary',
+    role: row.standby ? 'standby' : roleUnlessStandby,
     isAsElected,
     following:
       states.find((state) => row.following === standbyName(state, promised, name)) ?? 'nobody',

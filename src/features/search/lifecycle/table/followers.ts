@@ -5,7 +5,8 @@
  * If those are gone while the generation is still searched, this process stands in. It leaves their cursor alone, so they load the same
  * rows again after a rollback.
  *
- * If deploys follow different tables or keys at one generation, the one that started last refills it, and the other skips its changes.
+ * A feed is the table and key that a deploy follows. If deploys have different feeds at one generation, the one that started last
+ * refills it, and the other skips its changes.
  */
 import { anySignal } from '../../../../core/runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../../../core/runtime/sleep.ts'
@@ -38,6 +39,7 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
   const { node, name: index, source, catalog } = context
   const { timers } = node.runtime
   const { feedId } = source.changes
+  /** The followers of this process, by name. */
   const running = new Map<string, AbortController>()
 
   const idsOf = ({ changes }: Batch): string[] =>
@@ -49,6 +51,7 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
     return following
   }
 
+  /** Stores a reset, which makes `table-fill.ts` load the whole table of this feed again. */
   async function requestFill(own: Generation, feed = feedId): Promise<void> {
     await catalog.registers.replace(registerId('reset', own), feed)
     await catalog.read(0)
@@ -61,11 +64,16 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
     return feed === feedId ? undefined : feed
   }
 
+  /** Whether some process is following the generation from this feed now. */
   async function isFollowedFrom(feed: string, generation: Generation): Promise<boolean> {
     const reader = await source.changes.reader()
     return (await reader.positionOf(followerName(index, generation), feed))?.isClaimed ?? false
   }
 
+  /**
+   * Applies the table's changes to this process's generation. While it holds the cursor, it also retries the failed
+   * rows.
+   */
   async function followOwn(own: Generation, name: string, stopping: AbortSignal): Promise<void> {
     const restores = createRestoreCheck(context, own, name, () => requestFill(own))
     async function apply(batch: Batch): Promise<void> {
@@ -89,9 +97,12 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
     const following = await follow({ name, start: 'reset', stopping, apply })
     let pauseMs = retryMs.min
     let hasStarted = false
+    /** Whether the rejected rows were loaded again since this process became the holder. */
     let hasReloaded = false
+    // Each run returns the pause before the next one.
     startLoop(context, { task: 'the retries', signal: stopping, isLongRunning: true }, async () => {
       await following.firstPoll
+      // This process has started last, so it takes the generation over from another feed.
       if (!hasStarted && (await otherFeedOf(own))) await requestFill(own)
       hasStarted = true
       hasReloaded &&= following.isHolder()
@@ -100,8 +111,9 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
       if (feedOf(view, own) !== feedId) {
         // Without a feed, the cursor has outlived a dropped index of this name.
         const feed = feedOf(await catalog.read(0), own)
-        if (feed === undefined || (feed !== feedId && !(await isFollowedFrom(feed, own))))
-          await requestFill(own)
+        const isOther = feed !== undefined && feed !== feedId
+        const isAbandoned = isOther && !(await isFollowedFrom(feed, own))
+        if (feed === undefined || isAbandoned) await requestFill(own)
         return retryMs.min
       }
       await restores.poll(view)
@@ -114,6 +126,10 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
     })
   }
 
+  /**
+   * Follows the table for a generation of another deploy, with a cursor of its own. For each batch it waits until that
+   * generation's follower has applied it, and applies it itself only if no process holds that follower.
+   */
   async function standIn(
     generation: Generation,
     name: string,

@@ -55,7 +55,7 @@ export interface LoadResult {
   /** The ids whose rows are invalid. Their documents are unchanged, so that a faulty `load` cannot empty the index. */
   readonly rejected: string[]
   /** The ids whose load has failed. Their documents are unchanged. */
-  readonly failed: string[]
+  failed: string[]
   /** Counts the rows whose key is no valid id. */
   misnamedCount: number
   error?: unknown
@@ -116,7 +116,7 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
     return lenientContent(context, generation, id, completed)
   }
 
-  /** @returns the stored version, if it is higher. */
+  /** Writes the document of a row, or a tombstone if the row is gone. @returns the stored version, if that is higher. */
   async function write(
     id: string,
     row: unknown,
@@ -139,7 +139,11 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
     }
   }
 
-  /** @returns whether the load has succeeded. */
+  /**
+   * Loads and writes the rows. Those whose documents have a higher version are loaded once more, with a version above
+   * it.
+   * @returns `false` if the user's `load` has failed.
+   */
   async function attempt(
     ids: readonly string[],
     version: number,
@@ -169,7 +173,7 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
   const valid = [...new Set(request.ids)].filter(isValidId)
   if (valid.length === 0) return result
   const version = request.version ?? (await nextVersion(context))
-  await isolateFailures(valid, request.givesUp, (ids) => attempt(ids, version), result.failed)
+  result.failed = await isolateFailures(valid, request.givesUp, (ids) => attempt(ids, version))
   node.observer.count('searchRows', { index, result: 'indexed' }, indexedCount)
   if (result.failed.length === 0) return result
   node.observer.count('searchRows', { index, result: 'failed' }, result.failed.length)
@@ -178,25 +182,35 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
   return result
 }
 
+/**
+ * Attempts the ids in pages, a failed page in groups, and a failed group id by id, so that one bad row fails alone.
+ * @returns the ids that have failed, or were not tried after giving up.
+ */
 async function isolateFailures(
   ids: readonly string[],
   givesUp: boolean,
   attempt: (ids: readonly string[]) => Promise<boolean>,
-  failed: string[],
-): Promise<void> {
+): Promise<string[]> {
+  const failed: string[] = []
   let hasGivenUp = false
+
+  async function attemptGroup(group: readonly string[]): Promise<void> {
+    if (await attempt(group)) return
+    const successes = group.length > 1 ? await Promise.all(group.map((id) => attempt([id]))) : []
+    failed.push(...group.filter((_, at) => !successes[at]))
+    if (givesUp && !successes.includes(true)) hasGivenUp = true
+  }
+
   for (const page of chunksOf(ids, loadLengthMax)) {
-    if (!hasGivenUp && page.length > groupLength && (await attempt(page))) continue
+    const triesWhole = !hasGivenUp && page.length > groupLength
+    const isDone = triesWhole && (await attempt(page))
+    if (isDone) continue
     for (const group of chunksOf(page, groupLength)) {
-      if (!hasGivenUp && (await attempt(group))) continue
-      const isTried: boolean = !hasGivenUp && group.length > 1
-      const successes: boolean[] = isTried
-        ? await Promise.all(group.map((id) => attempt([id])))
-        : []
-      failed.push(...group.filter((_, at) => !successes[at]))
-      hasGivenUp ||= givesUp && !successes.includes(true)
+      if (hasGivenUp) failed.push(...group)
+      else await attemptGroup(group)
     }
   }
+  return failed
 }
 
 /** Clients return a `char(n)` with its padding, which a key lacks. */
@@ -246,6 +260,7 @@ async function callLoad(
         `${subject} returned the id ${shownValue(id)}; expected text or an integer`,
       )
     const text = asked.has(String(id)) ? String(id) : withoutPadding(source, String(id))
+    // An exact id wins over a padded one that stands for the same key.
     if (!asked.has(text)) unaskedCount += 1
     else if (text === String(id) || !rows.has(text)) rows.set(text, document)
   }
@@ -268,7 +283,8 @@ function carryOverFields(
   if (previous === undefined) return encoded
   const stored = JSON.parse(encoded.body)
   const old = JSON.parse(previous.body)
-  const [value, oldValue] = [stored, old].map((one) => Object(restore(one.value, one.types)))
+  const value = Object(restore(stored.value, stored.types))
+  const oldValue = Object(restore(old.value, old.types))
   const isRemoved = (name: string): boolean =>
     other.fields.has(name) && !own.fields.has(name) && value[name] === undefined
   const entries = Object.entries(oldValue).filter(([name]) => isRemoved(name))

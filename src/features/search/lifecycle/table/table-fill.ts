@@ -1,6 +1,10 @@
 /**
- * Fills a generation from its table: at first, and after each reset. A pass loads every key, and then the documents that it has not
- * written, which removes those whose rows are gone. The follower runs meanwhile.
+ * Fills a generation from its table: at first, and after each reset. The follower runs meanwhile. Each call of the step
+ * does one page and returns the progress to store, so another process can resume. A pass has these steps:
+ *
+ * - `copy` loads every key of the table.
+ * - `sweep` loads the ids of the documents that the pass has not written, which removes those whose rows are gone.
+ * - `done`, or `refused` if too many rows were bad. A refused pass is checked again from time to time.
  */
 import { sleep } from '../../../../core/runtime/sleep.ts'
 import type { KeyCursor } from '../../../table-changes/keys.ts'
@@ -39,6 +43,7 @@ export function createTableFill(context: TableContext, retries: Retries): FillSt
   const { node, name: index, source, catalog, stopping } = context
   const { clock, timers } = node.runtime
   const feed = source.changes.feedId
+  /** Whether this process has begun a pass, as opposed to only resuming that of another. */
   let hasBegun = false
   let checkDueMs = 0
 
@@ -72,6 +77,8 @@ export function createTableFill(context: TableContext, retries: Retries): FillSt
     const { cursor } = progress
     const { documents, next } = await catalog.shardsOf(own).scan(cursor.scan, loadLengthMax)
     const latest = await nextVersion(context)
+    // A version above the counter cannot be from this pass. It comes from a clock, or from before a restore of the
+    // database.
     const isLoaded = (version: number) => version > cursor.since && version < latest
     const unseen = documents.filter(({ version, body }) => body !== '' && !isLoaded(version))
     await load(

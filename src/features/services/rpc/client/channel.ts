@@ -1,6 +1,15 @@
 /**
  * The channel to one endpoint. It connects on first use, shares the connection among all calls, and replaces it when it
- * breaks, gets old or receives GOAWAY. After a failure it backs off with jitter (`resting`), and calls fail fast meanwhile.
+ * breaks, gets old or receives GOAWAY. Its states:
+ *
+ * - `idle`: the next call connects.
+ * - `connecting`: calls wait for the socket and the handshake.
+ * - `open`: calls go to the session. When that ends or begins to drain, the channel is `idle` again.
+ * - `resting`: the backoff after a failure to connect, in which calls fail fast.
+ * - `closed`: after `drain` or `close`.
+ *
+ * An unsettled call is either in `waiting` or has a session as its `owner`. Only a call that a session has sent can
+ * have an unknown outcome.
  */
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
 import {
@@ -58,10 +67,13 @@ export function createChannel(
 ): Channel {
   const { clock, random, network, timers, tasks } = runtime
   const waiting = new Set<PendingCall>()
+  /** Sessions that take no new calls, and are finishing their last ones. */
   const retired = new Set<ClientSession>()
   const stop = new AbortController()
+  /** The session for new calls. It exists from the start of its handshake, while `connecting` is still set. */
   let session: ClientSession | undefined
   let connecting = false
+  /** Failures to connect since the last handshake. */
   let failures = 0
   let lastFailure: unknown
   let retryAtMs = 0
@@ -71,6 +83,7 @@ export function createChannel(
   // In the background: a call in flight has a socket, which keeps the process alive.
   const expiring = createDeadlines(clock, timers, { areFixed: true })
 
+  /** A call's deadline has passed. All calls share this function, which saves a closure for each. */
   function reached(this: PendingCall): void {
     const wasWaiting = this.isUnconfirmed && this.outgoing?.state === 'left'
     const outcome = abandon(this) ? 'not-applied' : 'unknown'
@@ -80,7 +93,8 @@ export function createChannel(
 
   /** @returns whether the server can never start it. */
   function abandon(call: PendingCall): boolean {
-    if (waiting.delete(call)) return true
+    const wasWaiting = waiting.delete(call)
+    if (wasWaiting) return true
     return call.owner?.abandon(call) ?? false
   }
 
@@ -206,6 +220,8 @@ export function createChannel(
           isUnconfirmed: ((parts.flags ?? 0) & requestFlag.ordered) !== 0,
           streamPlan,
           streams: undefined,
+          // A streamed response has begun. The deadline no longer applies, but the call stays active until the stream
+          // ends.
           opened(items) {
             expiring.remove(call)
             resolve(items)

@@ -1,6 +1,11 @@
 /**
  * The client's side of one connection. It numbers calls and matches responses to them. When the connection ends or the server
  * sends GOAWAY, it decides for each call whether it may have been applied.
+ *
+ * The states are `opening` (the handshake), `open`, `leaving` (no new calls; it ends after the last one) and `closed`.
+ *
+ * An ordered call waits at the server for its key, and runs only after the client has confirmed that it still wants that. So a
+ * call that is abandoned while `isUnconfirmed` is `not-applied`, although it was sent.
  */
 import {
   type HoldfastError,
@@ -113,7 +118,9 @@ export function clientSession(
     },
     onGoAway(lastProcessed) {
       for (const call of calls.values()) {
-        if (call.id <= lastProcessed || !calls.delete(call.id)) continue
+        if (call.id <= lastProcessed) continue
+        const wasPending = calls.delete(call.id)
+        if (!wasPending) continue
         if (call.outgoing !== undefined) connection.withdraw(call.outgoing)
         call.reject(new UnavailableError('the server is shutting down and did not accept the call'))
       }
@@ -155,7 +162,8 @@ export function clientSession(
       if (lastId >= idMax) drain()
     },
     abandon(call) {
-      if (!calls.delete(call.id) || call.outgoing === undefined) return false
+      const wasPending = calls.delete(call.id)
+      if (!wasPending || call.outgoing === undefined) return false
       const wasNotSent = connection.withdraw(call.outgoing)
       if (!wasNotSent) connection.send(frameKind.cancel, call.id, noBytes)
       closeIfDrained()

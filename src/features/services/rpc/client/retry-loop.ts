@@ -2,6 +2,12 @@
  * The retry loop of an RPC: one attempt, or several if the policy, the budget, the deadline and
  * above all the outcome of the last one allow it. Each further attempt carries the same call id and
  * goes to another endpoint if there is one.
+ *
+ * Three failures prove that nothing has run, and so use neither an attempt nor the budget:
+ *
+ * - The endpoint cannot be reached: `runAttempt` fails over to another at once.
+ * - The endpoint lacks the procedure, as during a deploy: `runAttempt` tries the others.
+ * - No endpoint can be reached: `run` waits for one until `readyUntilMs`.
  */
 
 import {
@@ -54,12 +60,13 @@ export interface RetryLoop {
   run(plan: CallPlan): Promise<RpcResponse>
 }
 
-/** Endpoints that failed this call. Most calls fail nowhere, so there is no set to begin with. */
+/** What the earlier attempts of a call have shown. */
 interface AttemptHistory {
+  /** The endpoints that have failed this call. Most calls fail nowhere, so there is no set to begin with. */
   ids: ReadonlySet<string> | undefined
   /** An attempt may have taken effect, in a server whose handler is idempotent or in one whose handler is not. */
   mayHaveRun?: 'idempotent' | 'at-most-once'
-  /** Those among them that do not serve the procedure as it is called, as old processes do during a deploy. */
+  /** Those of `ids` that do not serve the procedure as it is called, with the first such error. */
   lacking?: {
     readonly ids: Set<string>
     readonly error: HoldfastError
@@ -122,6 +129,7 @@ export function retryLoop(
     if (choice === undefined) {
       throw new EndpointUnreachableError(noEndpoint(plan.service, channels.origin))
     }
+    // Servers can disagree on whether a procedure is idempotent. One that says no must not get a possible repeat.
     if (tried.mayHaveRun !== undefined && isAtMostOnce(choice.endpoint, plan)) {
       choice.finish('cancelled', 0)
       tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
@@ -148,11 +156,8 @@ export function retryLoop(
       if (outcomeOf(error) === 'unknown')
         tried.mayHaveRun = isAtMostOnce(choice.endpoint, plan) ? 'at-most-once' : 'idempotent'
       if (error instanceof EndpointUnreachableError && mayContinue(plan)) {
-        const next = failoverFrom(
-          [...(failover?.unreachable ?? []), choice.endpoint.id],
-          plan,
-          tried,
-        )
+        const unreachable = [...(failover?.unreachable ?? []), choice.endpoint.id]
+        const next = failoverFrom(unreachable, plan, tried)
         if (next !== undefined) return runAttempt(plan, attempt, tried, next)
       }
       if (!isLacking) throw error
@@ -232,6 +237,7 @@ export function retryLoop(
             throw combineAttemptErrors([...errors, ended])
           }
           errors.push(error)
+          // No endpoint has the procedure, so the error counts against every release after all.
           if (error === tried.lacking?.error)
             for (const release of tried.lacking.releases) release?.blame()
           const mayRepeat = retry !== undefined && tried.mayHaveRun !== 'at-most-once'

@@ -31,6 +31,7 @@ export interface OutgoingMessage {
   readonly body: Uint8Array
   /** `left` means that every byte was written to the stream. Whether it arrived is unknown. */
   state: 'waiting' | 'begun' | 'left' | 'withdrawn'
+  /** How many bytes of a large message have been written. */
   at: number
 }
 
@@ -54,45 +55,52 @@ export interface FrameWriter {
 export function frameWriter(stream: ByteStream, initialCredit: number): FrameWriter {
   // Sets, because they keep order and forget a withdrawn message at once, body and all.
   let small = new Set<OutgoingMessage>()
+  /** Large messages that wait for a place in `bulkBegun`. */
   const bulkWaiting = new Set<OutgoingMessage>()
-  /** Invariant: at most `bulkMax`; the first one has the next turn. */
+  /** The large messages that take turns, at most `bulkMax`. A withdrawn one stays until its turn, to send its `cancel`. */
   const bulkBegun: OutgoingMessage[] = []
   let streamed = new Set<OutgoingMessage>()
   let streamBytes = 0
+  /** The bytes of large messages that the peer will still accept. */
   let window = initialCredit
   let waitingBytes = 0
+  /**
+   * Frames are copied into this buffer. Its bytes from `unsentStart` to `unsentEnd` have not been given to the stream
+   * yet.
+   */
   let slab = new Uint8Array(0)
-  let from = 0
-  let to = 0
-  let blocked = false
-  let scheduled = false
-  let stopped = false
-  let ending = false
+  let unsentStart = 0
+  let unsentEnd = 0
+  /** The stream's buffer is full. `flush` runs again when it has drained. */
+  let isBlocked = false
+  let isScheduled = false
+  let isStopped = false
+  let isEnding = false
 
   function schedule(): void {
-    if (scheduled || blocked || stopped) return
-    scheduled = true
+    if (isScheduled || isBlocked || isStopped) return
+    isScheduled = true
     queueMicrotask(flush)
   }
 
   function flush(): void {
-    scheduled = false
-    while (!blocked && !stopped) {
+    isScheduled = false
+    while (!isBlocked && !isStopped) {
       const smallMoved = writeFrom(small, smallTurnBytes)
-      const bulkMoved = !blocked && writeBulkChunk()
+      const bulkMoved = !isBlocked && writeBulkChunk()
       const streamMoved = writeFrom(streamed, chunkBytes)
       if (!smallMoved && !bulkMoved && !streamMoved) break
     }
     emit()
     const waiting = small.size + streamed.size + bulkBegun.length + bulkWaiting.size
-    if (ending && !stopped && waiting === 0) stream.end()
+    if (isEnding && !isStopped && waiting === 0) stream.end()
   }
 
   /** @returns whether anything was written. */
   function writeFrom(queue: Set<OutgoingMessage>, turnBytes: number): boolean {
     let bytes = 0
     for (const message of queue) {
-      if (bytes >= turnBytes || blocked) break
+      if (bytes >= turnBytes || isBlocked) break
       queue.delete(message)
       message.state = 'left'
       if (queue === small) waitingBytes -= message.body.length
@@ -138,26 +146,26 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
 
   function writeFrame(kind: number, flags: number, id: number, body: Uint8Array): void {
     const size = frameHeadBytes + body.length
-    if (slab.length - to < size) {
+    if (slab.length - unsentEnd < size) {
       emit()
       slab = new Uint8Array(slabBytes)
-      from = 0
-      to = 0
+      unsentStart = 0
+      unsentEnd = 0
     }
-    writeHead(slab, to, { length: body.length, kind, flags, id })
-    slab.set(body, to + frameHeadBytes)
-    to += size
+    writeHead(slab, unsentEnd, { length: body.length, kind, flags, id })
+    slab.set(body, unsentEnd + frameHeadBytes)
+    unsentEnd += size
   }
 
-  /** Bytes given to the stream are the stream's; the rest of the slab is still ours. */
+  /** Gives the unsent bytes to the stream. The stream may keep them, so that part of the slab is never written again. */
   function emit(): void {
-    if (from === to || stopped) return
-    const bytes = slab.subarray(from, to)
-    from = to
+    if (unsentStart === unsentEnd || isStopped) return
+    const bytes = slab.subarray(unsentStart, unsentEnd)
+    unsentStart = unsentEnd
     if (stream.write(bytes)) return
-    blocked = true
+    isBlocked = true
     void stream.drained().then(() => {
-      blocked = false
+      isBlocked = false
       flush()
     })
   }
@@ -165,7 +173,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
   return {
     send(kind, id, body) {
       const message: OutgoingMessage = { kind, id, body, state: 'waiting', at: 0 }
-      if (stopped || ending) return message
+      if (isStopped || isEnding) return message
       if (isStreamContent(kind)) {
         streamBytes += frameHeadBytes + body.length
         streamed.add(message)
@@ -200,11 +208,11 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
       return streamBytes
     },
     end() {
-      ending = true
+      isEnding = true
       schedule()
     },
     stop() {
-      stopped = true
+      isStopped = true
       small.clear()
       streamed.clear()
       bulkWaiting.clear()

@@ -53,11 +53,12 @@ export function keyLock(
   request: { readonly key: string; readonly deadlineMs: number; readonly bytes: number },
   events: KeyLockEvents,
 ): KeyLock {
+  /** Aborted once the call no longer waits for the lease or its confirmation. Only the first cause reports an event. */
   const waiting = new AbortController()
   let turn: Slot | undefined
   let lease: HeldLease | undefined
   let timer: Timer | undefined
-  /** The call itself, and its running handlers. */
+  /** The call itself, and its running handlers. The lease and the turn are released when the last has left. */
   let users = 1
 
   function withdraw(): boolean {

@@ -175,7 +175,8 @@ function handle(
   if (!request.keyed || idempotency === undefined || target.flags & streamFlags) {
     return runHandler(call, target, input, view)
   }
-  // A reused id is thrown here, before the handler runs.
+  // `once` throws at once for a reused id. The handler has not run then, so the call must not count as started
+  // meanwhile.
   call.hasStarted = hadBegun
   const cached = idempotency.once(
     cacheKeyOf(call),

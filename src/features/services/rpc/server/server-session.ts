@@ -44,6 +44,7 @@ export function serverSession(
 ): ServerSession {
   const { clock } = runtime
   const calls = new CallTable<number, ServerCall>()
+  /** The highest id of an accepted call. GOAWAY names it, so the client knows that later calls were not applied. */
   let lastAccepted = 0
   let draining = false
   let peerMessageBytesMax = 0
@@ -78,6 +79,7 @@ export function serverSession(
     calls.set(id, call)
     // Open streams are bounded by their windows, so they stand only in the way of further streams.
     const streamBytes = request.flags & streamFlags ? connection.streamBytes : 0
+    // A large request can be overtaken by later ones. If its id is below that of GOAWAY, it must still be served.
     if (draining && id > lastAccepted) {
       session.fail(call, new UnavailableError('the server is shutting down'), true)
     } else if (connection.waitingBytes + streamBytes > options.sendBytesMax) {

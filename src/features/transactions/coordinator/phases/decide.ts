@@ -1,5 +1,10 @@
 /**
- * The first phase: the vote and the decision, also for a record whose coordinator was lost or whose log was restored.
+ * The first phase: the vote and the decision. There are three cases:
+ *
+ * - A new transaction votes, and commits if all branches agree. With an arbiter, that database makes the decision.
+ * - After a takeover, an undecided transaction is rolled back (presumed abort).
+ * - A record that was restored from a backup looks like either, although its transaction may have committed since. So
+ *   before such a rollback, the participants are asked whether one has committed.
  */
 import type { BranchOutcome } from '../../../../core/ports/database-store.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
@@ -119,14 +124,19 @@ function restoreCommit(round: Round): CommitDecision {
   for (const [index, step] of state.steps.entries()) {
     const lacksInput = round.definitionOf(index)?.input !== undefined && !('input' in step)
     const lacksItems = step.isList && step.status !== 'prepared'
+    const markMixed = (problem: string): void => {
+      state.mixed ??= `the decision is committed, but ${problem}`
+    }
     if (step.status === 'undone') {
       step.doubt = undefined
-      state.mixed ??= `the decision is committed, but step "${step.name}" is rolled-back`
-    } else if (state.way === 'TCC' && (lacksInput || lacksItems))
-      state.mixed ??= `the decision is committed, but the restored record lacks the input of step "${step.name}"; confirm it by hand`
-    else if (lacksItems)
-      state.mixed ??= `the decision is committed, but the restored record lacks the items of step "${step.name}"; commit those that are still prepared with "holdfast transactions end-branch"`
-    else if (!step.isList) {
+      markMixed(`step "${step.name}" is rolled-back`)
+    } else if (state.way === 'TCC' && (lacksInput || lacksItems)) {
+      markMixed(`the restored record lacks the input of step "${step.name}"; confirm it by hand`)
+    } else if (lacksItems) {
+      markMixed(
+        `the restored record lacks the items of step "${step.name}"; commit those that are still prepared with "holdfast transactions end-branch"`,
+      )
+    } else if (!step.isList) {
       if (lacksInput) step.input = null
       step.doubt = true
     }

@@ -1,5 +1,8 @@
 /**
- * Transitions for the result of an attempt of a step or of its compensation.
+ * Transitions for the result of an attempt of a step or of its compensation. They are pure.
+ *
+ * A step's `doubt` says that some attempt may have taken effect. A step in doubt is compensated in a rollback. A pivot
+ * in doubt cannot be rolled back at all, so it is retried, and the saga is parked if that does not help.
  */
 import { type StepError, withFailure } from '../../steps/step-record.ts'
 import type { PlannedStep, SagaPlan } from '../definition.ts'
@@ -121,7 +124,10 @@ function recordFailure(
   return abandonStep(state, planned, index, error, nowMs, !isFinal)
 }
 
-/** Extends `rejected` to this attempt, unless it or an earlier one may have taken effect. */
+/**
+ * `rejected` records that the callee has turned away every attempt up to `rejected.attempt`, so that none has had an
+ * effect. This extends it to the present attempt, unless that or an earlier one may have taken effect.
+ */
 function trackRejections(
   { rejected, doubt, attempts }: StepState,
   { rejectedWith, isThrottled, error }: Failed,

@@ -87,6 +87,10 @@ export function mysqlCopies(
     })
   }
 
+  /**
+   * Gives the next copy what was added to the live tables outside their definition. @returns the objects that it cannot
+   * get.
+   */
   async function inherit(live: Checkpoint, generation: number): Promise<readonly string[]> {
     const { statements, dropped } = await run(() => planMysqlInheritance(model, live, generation))
     for (const { index, text } of statements)
@@ -97,6 +101,7 @@ export function mysqlCopies(
     return dropped
   }
 
+  /** Drops the tables that `markAsGarbage` has recorded, with the old and token tables of their swap. */
   async function dropGarbage(): Promise<void> {
     for (const row of await readRows()) {
       if (!String(row.role).startsWith('drop ')) continue

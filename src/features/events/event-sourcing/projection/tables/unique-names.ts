@@ -35,6 +35,7 @@ const renamedInText = {
 export function withSuffixes(dialect: SqlDialect, text: string, generation: number): string {
   const pattern = renamedInText[dialect === 'mysql' ? 'mysql' : 'sqlite']
   let result = text
+  // From the end, so that a replacement does not move the positions of the other matches.
   for (const match of [...sqlCode(text, dialect, 'name').matchAll(pattern)].toReversed()) {
     const [start = 0, end = 0] = match.indices?.groups?.name ?? []
     const quotes = /^["`[]/.test(text.slice(start)) ? 1 : 0
@@ -103,7 +104,13 @@ function* isSameType(one: Declared, other: Declared): TransactionPart<boolean> {
   return first?.definition === second?.definition
 }
 
-/** Creates the tables of the next copy. */
+/**
+ * Creates the tables of the next copy. On Postgres this takes three steps in one transaction:
+ *
+ * 1. Live objects whose names the statements declare are renamed out of the way (`displace`).
+ * 2. The user's statements run.
+ * 3. The new objects get the rebuild's suffix, and the live ones get their names back.
+ */
 export function* createBesideLive(
   model: ModelDefinition,
   generation: number,
@@ -114,6 +121,7 @@ export function* createBesideLive(
     return
   }
   const ownsSequences = texts.some((text) => /\bOWNED\s+BY\b/i.test(sqlCode(text, 'postgres')))
+  /** From each declared object to the live one of that name, under its temporary name. */
   const displaced = new Map<Declared, Declared>()
   function* displace(object: Declared): TransactionPart<void> {
     const isDone = [...displaced.keys()].some((other) => qualified(other) === qualified(object))
@@ -131,8 +139,9 @@ export function* createBesideLive(
     const type = findDeclared(text).find(({ kind }) => kind === 'TYPE')
     if (type !== undefined) yield* displace(type)
     yield sql(sharingObjects(text))
-    const live = type && displaced.get(type)
-    if (!type || !live || !(yield* isSameType(type, live))) continue
+    if (type === undefined) continue
+    const live = displaced.get(type)
+    if (live === undefined || !(yield* isSameType(type, live))) continue
     // The copies share an unchanged type, so that casts in `apply` fit both.
     yield sql(`DROP TYPE ${qualified(type)}`)
     yield rename(live, type.name)
@@ -180,6 +189,7 @@ export function* restoreNames(model: ModelDefinition, generation: number): Trans
   }
 }
 
+/** Gives an object its plain name. A former type of that name is dropped first, unless something still uses it. */
 function* restore(built: Declared, plain: Declared): TransactionPart<void> {
   if (built.name === plain.name || !(yield* exists(built))) return
   if (yield* exists(plain)) {
