@@ -1,6 +1,15 @@
 /**
  * Write-behind with a journal. One record per key holds its latest value until that is saved. A later `set` changes the value
  * but not the due time, so one process at a time saves a key, and a key that is written constantly still gets saved.
+ *
+ * Every change of a record is a compare-and-set. A save has these steps:
+ *
+ * 1. `take` claims a due record, and holds it by moving its due time `holdMs` ahead.
+ * 2. `crashes` is raised, which marks the record as being saved. If the process dies, the mark stays as the count of a crash.
+ * 3. The user's `save` runs. Then the record is deleted, or gets a backoff if the save has failed.
+ * 4. If that last write conflicts, the key was set meanwhile, and the new value is made due.
+ *
+ * A value with crashes is a suspect, and is saved apart from the others. After `crashesMax` it is parked for `parkedMs`.
  */
 
 import { errorFields } from '../../core/errors/describe-error.ts'
@@ -76,6 +85,10 @@ function isBeingSaved({ crashes = 0, isParked, followsSave }: JournalEntry): boo
   return followsSave === true || (crashes > 0 && isParked !== true)
 }
 
+/**
+ * It avoids parsing the value, and relies on `saveOne` writing these two fields last. So does the test for `isParked`
+ * in `set`.
+ */
 const isSuspect = ({ value }: StoredRecord): boolean =>
   /"crashes":\d+(,"isParked":true)?}$/.test(value.slice(-40))
 
@@ -107,9 +120,12 @@ export function createJournal(
   const wakes = notifier(timers)
   const running = new Set<Promise<void>>()
   const stalled = new StalledCalls(node.runtime, wakes.notify)
+  /** The end of the chain in which suspects are saved one at a time. */
   let lastSuspect: Promise<unknown> = Promise.resolve()
   let hasValues = false
+  /** The save loop, once it has started. */
   let saving: Promise<void> | undefined
+  /** Since when every poll has found as many due records as it could take. */
   let behindSinceMs = Number.POSITIVE_INFINITY
 
   async function open(): Promise<RecordStore> {
@@ -161,8 +177,12 @@ export function createJournal(
       },
     )
     endSave('expiresInMs' in next)
-    if ((await records.put({ space, key, expected: marked, ...next })) !== undefined) return
-    // It was set meanwhile. If all these attempts conflict too, it is due when the hold ends.
+    const ended = await records.put({ space, key, expected: marked, ...next })
+    if (ended === undefined) await releaseNewer(records, key)
+  }
+
+  /** Ends the hold on a value that was set during a save. If every attempt conflicts, it is due when the hold ends. */
+  async function releaseNewer(records: RecordStore, key: string): Promise<void> {
     for (let conflicts = 0; conflicts < attemptsMax; conflicts += 1) {
       const newer = await records.get(space, key)
       if (newer === undefined) return
@@ -241,6 +261,7 @@ export function createJournal(
         )
       }
       const isParked = existing?.value.endsWith('"isParked":true}')
+      // An existing record keeps its due time, unless that is the long wait of a parked value.
       const condition = existing
         ? { expected: existing.version, ...(isParked && { dueInMs: saveEveryMs, wakes: true }) }
         : ({ expected: 'absent', dueInMs: saveEveryMs, wakes: true } as const)
@@ -307,7 +328,8 @@ async function writeBetweenSaves(
     if (existing === undefined) return undefined
     const unsaved = parseEntry(existing)
     const [atMs, count] = unsaved.setAt ?? [0, 0]
-    if (upTo !== undefined && (atMs - upTo[0] || count - upTo[1]) > 0) return undefined
+    const isNewer = upTo !== undefined && (atMs - upTo[0] || count - upTo[1]) > 0
+    if (isNewer) return undefined
     if (!isBeingSaved(unsaved) || clock.monotonicMs() >= endMs) {
       const version = await records.put({
         space,
@@ -323,7 +345,10 @@ async function writeBetweenSaves(
   throw conflictError(name)
 }
 
-/** If the key is set meanwhile, the last write here conflicts, and that value is saved when the hold ends. */
+/**
+ * Holds the record as if it were being saved, runs the other save, and then deletes the record. If the key is set
+ * meanwhile, the deletion conflicts, and that value is saved when the hold ends.
+ */
 async function supersede(location: JournalKey, save: () => Promise<void>): Promise<void> {
   const { records, space, key, holdMs } = location
   const held = await writeBetweenSaves(location, undefined, (unsaved) => ({
