@@ -188,7 +188,7 @@ export type WriteResult =
 
 export type Take = TakeRoundRobin | TakeShares
 
-interface Lease {
+export interface LeaseTerms {
   /** Unique for each take, up to 100 characters. */
   readonly lease: string
   readonly ttlMs: number
@@ -207,7 +207,7 @@ interface Lease {
  * evenly among them, and the first groups get the remainder. A take can therefore return fewer than `limit` jobs although more
  * are waiting.
  */
-export interface TakeRoundRobin extends Lease {
+export interface TakeRoundRobin extends LeaseTerms {
   /** 1 to 1_000. */
   readonly limit: number
   /** The group of the job that this worker took last. */
@@ -218,7 +218,7 @@ export interface TakeRoundRobin extends Lease {
  * A conditional take. `gate` is the version of the name's limiter state. If it still equals the survey's, the store leases the
  * shares, stores the rates and increments the version. Otherwise it does nothing.
  */
-export interface TakeShares extends Lease {
+export interface TakeShares extends LeaseTerms {
   readonly gate: number
   /** The state of the name's rate limit. */
   readonly rate?: string | undefined

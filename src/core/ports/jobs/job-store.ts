@@ -15,7 +15,7 @@ import type { HoldsValues } from '../data/stored-values.ts'
 import type { DatabaseStore } from '../database-store.ts'
 import type { TransactionPart } from '../transaction.ts'
 import type { JobAdmin } from './job-admin.ts'
-import type { Exchange, ExchangeResult, WriteResult } from './job-exchange.ts'
+import type { Exchange, ExchangeResult, LeaseTerms, WriteResult } from './job-exchange.ts'
 import type { JobSearch } from './job-search.ts'
 import type { JobTags, JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
 
@@ -106,6 +106,11 @@ export interface JobBatchStore {
     jobs: readonly NamedJob[],
     options?: BatchOptions,
   ): Promise<readonly (AddResult | Locked | Error)[]>
+  /**
+   * An eager start: `add` of one job, and a take of it in the same transaction. The job is leased only if it is due, its name is
+   * not paused and no other job of that name is waiting. A store may always leave it waiting instead.
+   */
+  addAndTake?(job: NamedJob, terms: LeaseTerms): Promise<AddResult | Locked | Error>
   /** No name appears twice. An `Error` stands for one name whose part failed while the others were applied. */
   exchange(
     requests: readonly NamedExchange[],
@@ -197,7 +202,8 @@ export interface NewJob {
 }
 
 export type AddResult =
-  | { readonly outcome: 'added' }
+  /** `taken` is set if `addAndTake` has leased the job. */
+  | { readonly outcome: 'added'; readonly taken?: StoredJob }
   | { readonly outcome: 'debounced' | 'joined'; readonly id: string }
   /** The id is taken, and nothing has changed. */
   | { readonly outcome: 'exists'; readonly input: string; readonly meta: string }

@@ -2,16 +2,19 @@
  * Adding jobs: a batch, and one job in the user's transaction.
  */
 import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { LeaseTerms } from '../../../core/ports/jobs/job-exchange.ts'
 import type {
   AddResult,
-  JobBatchStore,
+  BatchOptions,
   JoinedWrite,
   Locked,
+  NamedJob,
   NewJob,
 } from '../../../core/ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import type { TransactionPart } from '../../../core/ports/transaction.ts'
 import { locationSql } from '../../../core/runtime/text/database-location.ts'
+import { toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import type { MysqlStatements } from '../client.ts'
 import { procedureName } from '../schema.ts'
@@ -51,33 +54,67 @@ const locked: Locked = { outcome: 'locked' }
 const isPlainJob = ({ tags, entry, debounce, unique }: NewJob): boolean =>
   (tags ?? entry ?? debounce ?? unique) === undefined
 
-/** @returns `false` if the job needs the general procedure. Nothing has changed then. */
+/** @returns `undefined` if the job needs the general procedure. Nothing has changed then. */
 async function addSingle(
   connection: MysqlStatements,
   scope: string,
   job: NewJob,
-): Promise<boolean> {
+  terms: LeaseTerms | undefined,
+): Promise<AddResult | undefined> {
   const { id, input, meta, group, priority, delayMs, hasParent } = job
   const times = [Math.ceil(delayMs), dueAtOf(job) ?? null]
   const values = [scope, id, input, meta, group, priority, ...times, Number(hasParent)]
-  if (!isPlainJob(job) || !areWellFormed(values)) return false
+  if (!isPlainJob(job) || !areWellFormed(values)) return undefined
+  const { lease = null, ttlMs = 0, pins = false, countedAttemptsMax = 1 } = terms ?? {}
+  const storedAttempt = countedAttemptsMax > 0 ? 1 : 0
+  values.push(lease, ttlMs, Number(pins), storedAttempt)
   try {
-    return (await callProcedure(connection, 'holdfast_job_add_single', values)).length === 0
+    const [row] = await callProcedure(connection, 'holdfast_job_add_single', values)
+    if (row === undefined) return { outcome: 'added' }
+    if (row.is_taken) return undefined
+    return { outcome: 'added', taken: toTakenJob(job, terms as LeaseTerms, Number(row.leased_at)) }
   } catch (error) {
-    if (isLockTimeout(error)) return false
+    if (isLockTimeout(error)) return undefined
     throw error
   }
 }
+
+/** A job that was leased as it was added. Reading it back would cost the server about as much as the insert. */
+const toTakenJob = (job: NewJob, { lease, ttlMs }: LeaseTerms, atMs: number): StoredJob =>
+  toStoredJob({
+    id: job.id,
+    state: 'running',
+    status: 'running',
+    input: job.input,
+    meta: job.meta,
+    grp: job.group,
+    priority: job.priority,
+    attempt: 1,
+    lease,
+    entries: 0,
+    created: atMs,
+    started: atMs,
+    changed: atMs,
+    ready: atMs,
+    due: atMs + ttlMs,
+  })
+
+/** @param terms under which a single job may be leased at once. */
+export type AddJobs = (
+  jobs: readonly NamedJob[],
+  options?: BatchOptions,
+  terms?: LeaseTerms,
+) => Promise<readonly (AddResult | Locked)[]>
 
 export function createBatchAdd(
   connection: MysqlStatements,
   scopeOf: (name: string) => string,
   digestsOf: TagDigests,
-): JobBatchStore['add'] {
-  return async (jobs, options) => {
+): AddJobs {
+  return async (jobs, options, terms) => {
     const single = jobs.length === 1 ? jobs[0] : undefined
-    if (single && (await addSingle(connection, scopeOf(single.name), single.job)))
-      return [{ outcome: 'added' }]
+    const added = single && (await addSingle(connection, scopeOf(single.name), single.job, terms))
+    if (added) return [added]
 
     const json = JSON.stringify(
       jobs.map(({ name, job }) => encodeJob(digestsOf, scopeOf(name), job)),

@@ -6,10 +6,12 @@
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { DriverContext } from '../../../core/ports/driver.ts'
 import type {
+  AddResult,
   JobBatchStore,
   JobHint,
   JobKind,
   JobStore,
+  Locked,
 } from '../../../core/ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import { ensureSchema, hasTable } from '../../../core/runtime/migrations/sql-target.ts'
@@ -134,6 +136,12 @@ export function mysqlJobs(
       const results = await connection.sized([], () => addAll(jobs, options), jobs.length)
       for (const name of new Set(jobs.map((item) => item.name))) notify(name, 'ready')
       return results
+    },
+    async addAndTake(named, terms) {
+      const results = await connection.sized([], () => addAll([named], {}, terms), 1)
+      const result = results[0] as AddResult | Locked
+      if (!('taken' in result)) notify(named.name, 'ready')
+      return result
     },
     async exchange(requests, { isHeartbeat = false, waitsForLocks = false } = {}) {
       const statements = isHeartbeat ? connection.urgent : connection

@@ -562,7 +562,10 @@ end
 ;
 
 -- Adds a single job that has no key, tag or entry, without the cost of JSON. If its id is taken, even by an uncommitted
--- job, it changes nothing and selects a row. The caller then repeats it with `holdfast_job_add_batch`.
+-- job, it changes nothing and selects `is_taken`. The caller then repeats it with `holdfast_job_add_batch`.
+--
+-- With `in_lease`, a job that is the next to run is stored as `holdfast_job_lease_group` would leave it, and the
+-- procedure selects `leased_at`. A large job is left waiting, because its lease needs a row in `holdfast_job_lease`.
 create procedure if not exists holdfast_job_add_single(
   in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
   in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
@@ -572,13 +575,17 @@ create procedure if not exists holdfast_job_add_single(
   in_priority int,
   in_delay bigint,
   in_due_at bigint,
-  in_is_child boolean
+  in_is_child boolean,
+  in_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_ttl_ms bigint,
+  in_pins boolean,
+  in_attempt int
 ) modifies sql data sql security invoker
 begin
   declare t bigint default (timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000);
   declare its_due bigint default greatest(t, coalesce(in_due_at, t + in_delay));
   declare its_state varchar(100) character set ascii collate ascii_bin default if(its_due > t, 'delayed', 'waiting');
-  declare is_taken, is_committed boolean default false;
+  declare is_taken, is_leased, is_committed boolean default false;
   declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
   -- Another transaction has taken the id since the check.
   declare continue handler for 1062 set is_taken = true;
@@ -593,7 +600,24 @@ begin
   set transaction isolation level read uncommitted;
   start transaction;
   select count(*) into is_taken from holdfast_job force index (primary) where scope = in_scope and id = in_id;
-  if not is_taken then
+  if in_lease is not null and not is_taken and its_due = t and length(in_input) + length(in_meta) <= 2000 then
+    select count(*) into is_leased
+      from holdfast_job_name as n
+      left join holdfast_job_pause as p on p.scope = in_scope
+      where n.scope = in_scope and not paused and coalesce(p.expires, 0) <= t and not exists (
+        select 1 from holdfast_job as j force index (holdfast_job_ready) where j.scope = in_scope and state = 'waiting'
+      );
+  end if;
+  if is_leased then
+    insert into holdfast_job (
+      scope, id, input, meta, grp, priority, negated, state, status, created, changed, due, child, entries, pinned,
+      lease, mark, attempt, started
+    )
+      values (
+        in_scope, in_id, in_input, in_meta, in_group, in_priority, -in_priority, 'running', 'running', t, t,
+        t + in_ttl_ms, in_is_child, 0, in_pins, in_lease, t, in_attempt, t
+      );
+  elseif not is_taken then
     insert into holdfast_job (
       scope, id, input, meta, grp, priority, negated, state, status, created, changed, due, child, entries
     )
@@ -605,7 +629,11 @@ begin
   commit;
   set is_committed = true;
   set session innodb_lock_wait_timeout = session_timeout;
-  if is_taken then select is_taken; end if;
+  if is_taken then
+    select is_taken;
+  elseif is_leased then
+    select t as leased_at;
+  end if;
 end
 ;
 

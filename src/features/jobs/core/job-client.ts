@@ -140,7 +140,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
       const isDue = job.delayMs === 0 && job.dueAtMs === undefined
       if (added.outcome === 'added') {
         if (isDue) poller.onAdded(job.id, sentAtMs)
-        localNotifications.notify(isDue ? 'added' : 'ready')
+        if (added.taken === undefined) localNotifications.notify(isDue ? 'added' : 'ready')
       }
       return handleAddResult(job, added)
     },

@@ -12,9 +12,10 @@ import type {
   JobBatchStore,
   JobStore,
 } from '../../../core/ports/jobs/job-store.ts'
+import type { StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { endMove, idsOf, type JobFixture, jobCase } from './job-fixture.ts'
+import { endMove, idsOf, type JobFixture, jobCase, oddText } from './job-fixture.ts'
 
 const terms = { lease: 'L', ttlMs: 60_000, pins: false, after: '' }
 const defaults = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
@@ -172,6 +173,29 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
       [[], 1, [{ group: '', waiting: 1, running: 0, rate: 'r' }]],
       'the take and the survey',
     )
+  }),
+  batchCase('starts a job eagerly only if a take would lease it next', async (fixture, batch) => {
+    const { store, name, get, take } = fixture
+    if (batch.addAndTake === undefined) return
+    async function start(id: string, more = {}, lease = {}): Promise<StoredJob | undefined> {
+      const job = { ...defaults, id, input: oddText, group: 'g', priority: 3, ...more }
+      const result = await batch.addAndTake?.({ name, job }, { ...terms, ...lease })
+      return (result as { taken?: StoredJob }).taken
+    }
+    const eager = await start('a')
+    check(eager, 'an idle name leases the job')
+    checkEqual({ ...eager, readyAtMs: 0 }, { ...(await get('a')), readyAtMs: 0 }, 'the leased job')
+    checkEqual(await start('a'), undefined, 'an id that exists')
+    const uncounted = await start('b', {}, { countedAttemptsMax: 0 })
+    checkEqual([uncounted?.attempt, (await get('b'))?.attempt], [1, 0], 'an uncounted attempt')
+    checkEqual(await start('c', { delayMs: 600_000 }), undefined, 'a delayed job')
+    await store.pause(name, true)
+    checkEqual(await start('d'), undefined, 'a job of a paused name')
+    await store.pause(name, false)
+    checkEqual(await start('e'), undefined, 'a job behind another')
+    checkEqual(idsOf(await take(5)), ['d', 'e'], 'the jobs that were left waiting')
+    await store.pauseFor?.(name, 600_000)
+    if (store.pauseFor) checkEqual(await start('f'), undefined, 'a job in a timed pause')
   }),
   batchCase('says when due jobs are left', async ({ add, maintain, passMs }) => {
     await add(

@@ -3,7 +3,7 @@
  * If the store has no `batch`, each name has its own client.
  */
 
-import type { JobWrite, WriteResult } from '../../../../core/ports/jobs/job-exchange.ts'
+import type { JobWrite, LeaseTerms, WriteResult } from '../../../../core/ports/jobs/job-exchange.ts'
 import type {
   AddResult,
   BatchOptions,
@@ -27,8 +27,23 @@ export interface NamedWrite {
   readonly write: JobWrite
 }
 
+/** A free slot of a local worker, which is kept for the job that is being added. Call one of its methods once. */
+export interface OfferedSlot {
+  readonly terms: LeaseTerms
+  /** @param taken the job, if the store has leased it. */
+  onResponse(taken: StoredJob | undefined): void
+  onError(error: unknown): void
+}
+
+export interface EagerWorker {
+  /** @returns `undefined` if the job should wait for an ordinary take. */
+  offerSlot(id: string): OfferedSlot | undefined
+}
+
 export interface StoreClient {
   readonly batch: JobBatchStore
+  /** The newest local worker of each name. */
+  readonly workers: Map<string, EagerWorker>
   add(job: NamedJob): Promise<AddResult>
   /** One batch is in flight at a time, so the signals of a run are stored in the order of the calls. */
   readonly writes: IsolatedBatch<NamedWrite, WriteResult>
@@ -89,6 +104,7 @@ function asBatchStore(store: JobStore, name: string): JobBatchStore {
 }
 
 function createStoreClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
+  const workers = new Map<string, EagerWorker>()
   const createAddBatch = (): IsolatedBatch<NamedJob, AddResult> =>
     createIsolatedBatch<NamedJob, AddResult>(node, {
       sizeMax: 500,
@@ -100,10 +116,11 @@ function createStoreClient(node: HoldfastNode, batch: JobBatchStore): StoreClien
       lengthOf: ({ job }) =>
         job.input.length + (job.entry?.value.length ?? 0) + tagsLength(job.tags),
       describe: ({ name, job }) => ({ name, id: job.id }),
-      send: (jobs, options) =>
-        jobs.some(({ job }) => (job.debounce ?? job.unique) !== undefined)
-          ? addWithKeys(batch, jobs, options)
-          : batch.add(jobs, options),
+      send(jobs, options) {
+        if (jobs.some(({ job }) => (job.debounce ?? job.unique) !== undefined))
+          return addWithKeys(batch, jobs, options)
+        return addEagerly(batch, workers, jobs, options) ?? batch.add(jobs, options)
+      },
     })
   // Children have their own batch, because a full store refuses new work but accepts the children that existing runs need to
   // finish.
@@ -118,6 +135,7 @@ function createStoreClient(node: HoldfastNode, batch: JobBatchStore): StoreClien
   }
   return {
     batch,
+    workers,
     add: (named) => (named.job.hasParent ? children : batchFor(named.name)).send(named),
     writes: createIsolatedBatch<NamedWrite, WriteResult>(node, {
       sizeMax: writesMax,
@@ -153,6 +171,35 @@ async function sendWrites(
     const result = results[index]
     return result instanceof Error ? result : (result?.written[position] as WriteResult | Locked)
   })
+}
+
+/**
+ * An eager start: a job that is added alone is leased to an idle worker of this process in the same call, which saves that
+ * worker a round trip and the store a commit.
+ * @returns `undefined` if the jobs must be added in the ordinary way.
+ */
+function addEagerly(
+  batch: JobBatchStore,
+  workers: StoreClient['workers'],
+  jobs: readonly NamedJob[],
+  { waitsForLocks }: BatchOptions,
+): Promise<readonly (AddResult | Locked | Error)[]> | undefined {
+  if (batch.addAndTake === undefined || jobs.length !== 1 || waitsForLocks) return undefined
+  const named = jobs[0] as NamedJob
+  if (named.job.delayMs > 0) return undefined
+  const slot = workers.get(named.name)?.offerSlot(named.job.id)
+  if (slot === undefined) return undefined
+  return batch.addAndTake(named, slot.terms).then(
+    (result) => {
+      if (result instanceof Error) slot.onError(result)
+      else slot.onResponse('taken' in result ? result.taken : undefined)
+      return [result]
+    },
+    (error: unknown) => {
+      slot.onError(error)
+      throw error
+    },
+  )
 }
 
 /**

@@ -7,14 +7,14 @@
  */
 
 import { isSlowPoll } from '../../../../core/options/slow-poll.ts'
-import type { Exchange, Share } from '../../../../core/ports/jobs/job-exchange.ts'
+import type { Exchange, LeaseTerms, Share } from '../../../../core/ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import type { Clock } from '../../../../core/runtime/clock.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
 import type { JobClientOptions, WorkerOptions } from '../internal-types.ts'
 import { countsNoAttempt, createLeaseNamer } from './lease-format.ts'
-import { blockedPollMs, type LeaseTerms, LimitPlanner, type Restrictions } from './limit-planner.ts'
+import { blockedPollMs, LimitPlanner, type Restrictions } from './limit-planner.ts'
 
 export type FetchRequest = Omit<Exchange, 'writes'>
 
@@ -49,6 +49,7 @@ export class FetchPlanner {
   #nextTakeAtMs = 0
   #lastTakeAtMs = Number.NEGATIVE_INFINITY
   #hasAddedLocally = false
+  #hasTakenJobs = false
   /** Lowered after a take of large inputs, so that the store does not scan many jobs to lease a few. */
   #takeLimit = takeMax
   /** Set if jobs may have arrived since the last take was sent, so that its response cannot postpone the next one. */
@@ -153,6 +154,16 @@ export class FetchPlanner {
     return { tends: runsMaintenance, ...request }
   }
 
+  /**
+   * The lease for an eager start, if the worker knows of no waiting job and has no limit to count. A worker that has never had a
+   * job gets none: its process may be a script that adds a job and exits, which would leave that job leased.
+   */
+  nextEagerLease(): LeaseTerms | undefined {
+    const isIdle = this.#hasTakenJobs && this.#nextTakeAtMs === Number.POSITIVE_INFINITY
+    const hasLimits = this.#limits.hasRate || this.#limits.hasPermits
+    return isIdle && !hasLimits ? this.#nextLease() : undefined
+  }
+
   onFailure(): void {
     this.#maintenance.onFailure()
   }
@@ -164,6 +175,7 @@ export class FetchPlanner {
     this.#maintenance.onResponse(ranMaintenance, response, nowMs)
     if (take === undefined && survey === undefined) return
     this.#notifications.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
+    if (taken.length > 0) this.#hasTakenJobs = true
     const lastGroup = taken.at(-1)?.group
     if (lastGroup !== undefined && !this.#limits.wasVisit) this.#lastGroup = lastGroup
     if (isTruncated) this.#takeLimit = 2 * taken.length + 1

@@ -10,6 +10,7 @@
  */
 import type {
   Exchange,
+  LeaseTerms,
   Share,
   Survey,
   SurveyResult,
@@ -30,7 +31,6 @@ import {
   withLocalHandlers,
 } from './limits.ts'
 
-export type LeaseTerms = Pick<TakeShares, 'lease' | 'ttlMs' | 'pins' | 'countedAttemptsMax'>
 type LimitRequest = Pick<Exchange, 'take' | 'survey'>
 
 /** What restricts the takes of a worker. */

@@ -1,7 +1,7 @@
 /**
  * Finds the jobs of a take whose response was lost, so that they neither wait for their lease to expire nor lose an attempt.
  */
-import type { JobPage, JobStore } from '../../../../core/ports/jobs/job-store.ts'
+import type { JobListing, JobPage, JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import { type RetryOptions, retryUntilDone } from '../../../../core/runtime/lifecycle/retry-loop.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
@@ -12,6 +12,8 @@ export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'sig
   readonly sentAtMs: number
   /** The take has counted no attempt. */
   readonly isUncounted: boolean
+  /** Set for an eager start, which can have leased only this job. */
+  readonly id: string | undefined
 }
 
 /** Never rejects. It gives up when the worker has stopped, or when the lease has expired. */
@@ -19,7 +21,7 @@ export async function recoverLostTake(
   client: JobClient,
   store: JobStore,
   options: WorkerOptions,
-  { lease, sentAtMs, isUncounted, ...retry }: LostTake,
+  { lease, sentAtMs, isUncounted, id, ...retry }: LostTake,
 ): Promise<readonly StoredJob[]> {
   const { node, name } = client.options
   const { runtime } = node
@@ -31,10 +33,10 @@ export async function recoverLostTake(
     isNewestFirst: true,
     limit: 32,
   }
-  const list = () =>
-    runtime.clock.monotonicMs() - sentAtMs < options.ttlMs
-      ? store.list(name, page)
-      : Promise.resolve(undefined)
+  const list = async (): Promise<JobListing | undefined> => {
+    if (runtime.clock.monotonicMs() - sentAtMs >= options.ttlMs) return undefined
+    return id === undefined ? store.list(name, page) : { jobs: await store.get(name, [id]) }
+  }
   for (;;) {
     // Each failure has been reported as an outage.
     const listing = await retryUntilDone(runtime, { ...retry, stream: 'job-worker' }, list).catch(

@@ -6,17 +6,19 @@
  *
  * The dispatcher drives it: when `dueAtMs` has come, it calls `nextRequest`, and then either `onResponse` or `onError`. After an
  * error, the worker backs off and sends the same writes again.
+ *
+ * A job can also arrive by an eager start, when this process adds it: see `offerSlot`.
  */
 
 import { outcomeOf } from '../../../../core/errors/errors.ts'
-import type { Exchange, Take } from '../../../../core/ports/jobs/job-exchange.ts'
+import type { Exchange, LeaseTerms } from '../../../../core/ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import { isRefusedValue } from '../../../../core/primitives/calls/batcher.ts'
 import { backoffMs } from '../../../../core/runtime/backoff.ts'
 import { type Outage, trackOutage } from '../../../../core/runtime/lifecycle/outage.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
 import { QuotaAdmission } from '../quotas/admission.ts'
-import { getStoreClient } from '../store/store-client.ts'
+import { type EagerWorker, getStoreClient, type OfferedSlot } from '../store/store-client.ts'
 import { getWindDown, type WindDown } from '../waiting/wind-down.ts'
 import { type DispatchedWorker, type Registration, registerWorker } from './dispatcher.ts'
 import { JobExecutor } from './executor.ts'
@@ -40,7 +42,7 @@ interface SentRequest {
   readonly fetch: FetchRequest
 }
 
-export class RunningWorker implements DispatchedWorker {
+export class RunningWorker implements DispatchedWorker, EagerWorker {
   readonly name: string
   readonly executor: JobExecutor
   readonly quotas: QuotaAdmission | undefined
@@ -59,8 +61,10 @@ export class RunningWorker implements DispatchedWorker {
   #inFlight: SentRequest | undefined
   #failures = 0
   #retryAtMs = 0
-  /** Set while the worker searches for the jobs of a take whose response was lost. It fetches nothing meanwhile. */
-  #isRecovering = false
+  /** The number of searches for the jobs of a take whose response was lost. The worker fetches nothing meanwhile. */
+  #recoveries = 0
+  /** The number of slots that are kept for eager starts in flight. */
+  #offeredSlots = 0
   /** Set from the start of a graceful shutdown. The worker then only sends the writes of its remaining jobs. */
   #onDrained: (() => void) | undefined
 
@@ -101,11 +105,15 @@ export class RunningWorker implements DispatchedWorker {
     })
     this.#windDown = kind === 'workflow' ? getWindDown(node) : undefined
     this.#sharedSlots = shareSlots(node, name, {
-      slotsInUse: () => this.executor.slotsInUse,
+      slotsInUse: () => this.executor.slotsInUse + this.#offeredSlots,
       wake: () => this.onJobsAvailable(),
     })
     this.#registration = registerWorker(node.runtime, storeClient, this)
-    this.#subscriptions = this.#subscribe()
+    storeClient.workers.set(name, this)
+    this.#subscriptions = [
+      ...this.#subscribe(),
+      () => storeClient.workers.get(name) === this && storeClient.workers.delete(name),
+    ]
   }
 
   /** Call this when there may be jobs to take, or more slots for them. */
@@ -181,7 +189,7 @@ export class RunningWorker implements DispatchedWorker {
 
   onError(error: unknown, sentAtMs: number): void {
     const { outgoing, fetch } = this.#inFlight as SentRequest
-    const { node, kind } = this.#client.options
+    const { kind } = this.#client.options
     this.#inFlight = undefined
     this.#planner.markJobsAvailable()
     if (isRefusedValue(error) && outgoing.writes.length > 0) {
@@ -192,9 +200,39 @@ export class RunningWorker implements DispatchedWorker {
     const { take } = fetch
     // The store may have leased jobs to this worker. Workflows let such leases expire, because listing their running runs
     // would also read all sleeping ones.
-    if (take && kind === 'job' && outcomeOf(error) === 'unknown')
-      node.runtime.tasks.spawn(this.#context.task, () => this.#recover(take, sentAtMs))
+    if (take && kind === 'job' && outcomeOf(error) === 'unknown') this.#recoverSoon(take, sentAtMs)
     else if (this.#isDraining) this.#onChange()
+  }
+
+  offerSlot(id: string): OfferedSlot | undefined {
+    // A take in flight may fill every free slot.
+    const isAvailable = this.#inFlight?.fetch.take === undefined && this.#freeSlots(0) > 0
+    if (!isAvailable || this.#failures > 0 || this.quotas !== undefined) return undefined
+    const terms = this.#planner.nextEagerLease()
+    if (terms === undefined) return undefined
+    const { clock, timers } = this.#client.options.node.runtime
+    const sentAtMs = clock.monotonicMs()
+    this.#offeredSlots += 1
+    // Deferred, so that `begin` resolves before the handler starts, and the handler does not inherit the caller's async context.
+    const endOffer = (useSlot: () => void): void =>
+      (timers.deferIsolated ?? timers.defer)(() => {
+        this.#offeredSlots -= 1
+        if (this.#context.signal.aborted) return
+        useSlot()
+        this.#onChange()
+      })
+    return {
+      terms,
+      onResponse: (taken) => endOffer(() => taken && this.executor.add(taken, sentAtMs, false)),
+      onError: (error) =>
+        endOffer(() => {
+          if (outcomeOf(error) === 'unknown') this.#recoverSoon(terms, sentAtMs, id)
+        }),
+    }
+  }
+
+  get #isRecovering(): boolean {
+    return this.#recoveries > 0
   }
 
   get #isDraining(): boolean {
@@ -207,7 +245,8 @@ export class RunningWorker implements DispatchedWorker {
     if (this.#isDraining || this.#isRecovering || this.#windDown?.isPaused) return 0
     if (this.#planner.mustWaitForStarts(startingCount)) return 0
     const usedByOthers = this.#sharedSlots?.usedByOthers() ?? 0
-    return this.#context.announced.concurrency - usedByOthers - slotsInUse + freedSlots
+    const used = usedByOthers + slotsInUse + this.#offeredSlots
+    return this.#context.announced.concurrency - used + freedSlots
   }
 
   /** @returns the functions that unsubscribe. */
@@ -246,8 +285,8 @@ export class RunningWorker implements DispatchedWorker {
     this.#registration.wake()
     if (this.#onDrained === undefined) return
     this.#sharedSlots?.wakeOthers()
-    const isBusy = !this.executor.isIdle || this.#isRecovering || this.#inFlight !== undefined
-    if (!isBusy) this.#onDrained()
+    const mayGetJobs = this.#isRecovering || this.#inFlight !== undefined || this.#offeredSlots > 0
+    if (this.executor.isIdle && !mayGetJobs) this.#onDrained()
   }
 
   #onWindDownChange(): void {
@@ -269,14 +308,18 @@ export class RunningWorker implements DispatchedWorker {
     this.#outage.failed(error, { retryMs: Math.round(retryMs) })
   }
 
-  async #recover({ lease, countedAttemptsMax }: Take, sentAtMs: number): Promise<void> {
+  /** @param id of the job, if the lost take was an eager start. */
+  #recoverSoon({ lease, countedAttemptsMax }: LeaseTerms, sentAtMs: number, id?: string): void {
+    const { signal, task } = this.#context
     const isUncounted = countedAttemptsMax === countsNoAttempt
-    const retry = { outage: this.#outage, backoff: this.#backoff, signal: this.#context.signal }
-    const lost = { lease, sentAtMs, isUncounted, ...retry }
-    this.#isRecovering = true
-    const jobs = await recoverLostTake(this.#client, this.#store, this.#options, lost)
-    for (const job of jobs) this.executor.add(job, sentAtMs, isUncounted)
-    this.#isRecovering = false
-    this.#onChange()
+    const retry = { outage: this.#outage, backoff: this.#backoff, signal }
+    const lost = { lease, sentAtMs, isUncounted, id, ...retry }
+    this.#recoveries += 1
+    this.#client.options.node.runtime.tasks.spawn(task, async () => {
+      const jobs = await recoverLostTake(this.#client, this.#store, this.#options, lost)
+      for (const job of jobs) this.executor.add(job, sentAtMs, isUncounted)
+      this.#recoveries -= 1
+      this.#onChange()
+    })
   }
 }

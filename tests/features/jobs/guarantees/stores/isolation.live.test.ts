@@ -12,6 +12,7 @@ import { Redis } from 'ioredis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { scopeOf } from '../../../../../src/drivers/shared/names.ts'
 import { latch, range } from '../helpers.ts'
+import { testMysqlCalls } from './mysql-calls.ts'
 import { connect, drivers, newNamespace, nodeOn, serverOf } from './servers.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -19,6 +20,7 @@ const engineSuite = engineSuiteWith(describe, { controlled: true })
 for (const engine of ['postgres', 'mariadb', 'mysql']) {
   engineSuite(engine, `isolation of jobs on ${engine}`, () => {
     const server = serverOf(engine)
+    if (engine !== 'postgres') testMysqlCalls(engine, server)
 
     test('an open transaction that has used the outbox does not hold up its relay', async () => {
       const folder = mkdtempSync(`${tmpdir()}/holdfast-outbox-`)
