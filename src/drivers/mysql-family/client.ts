@@ -10,6 +10,7 @@ import {
   ConfigurationError,
   InvalidArgumentError,
   isHoldfastError,
+  UnavailableError,
 } from '../../core/errors/errors.ts'
 import { isMysqlReadOnly } from '../../core/errors/mysql-outcome.ts'
 import { reportFindings } from '../../core/ports/data/server-findings.ts'
@@ -97,6 +98,7 @@ export interface MysqlConnection extends MysqlStatements, Polls {
 
 const deadlockRetriesMax = 20
 const deadlockCodes: readonly unknown[] = [1020, 1213]
+const transactionInProgress = 1568
 /** No such table, no such procedure. */
 const missingObjectCodes: readonly unknown[] = [1146, 1305]
 /** The stores read `BIGINT` columns as numbers, and cast those that may not fit. */
@@ -164,6 +166,7 @@ export function createMysqlConnection(
           ensureReady.forget(prepared)
           continue
         }
+        if (errnoOf(error) === transactionInProgress) throw leakedTransactionError(product, error)
         // The next attempt probes its connection, and fails with another error if no primary is found.
         const isDemoted = retries === 0 && isMysqlReadOnly((error as Error).cause)
         const isDeadlock = retries < deadlockRetriesMax && deadlockCodes.includes(errnoOf(error))
@@ -214,6 +217,12 @@ export function createMysqlConnection(
       }),
     close: connections.close,
   }
+}
+
+/** The server calls this an invalid statement. But nothing is wrong with the call, and its connection has been replaced. */
+function leakedTransactionError(product: Product, error: unknown): UnavailableError {
+  const message = `${product} refused: a connection was returned to the pool with an open transaction, which is now rolled back`
+  return new UnavailableError(message, { cause: (error as Error).cause })
 }
 
 /**

@@ -24,7 +24,7 @@ import {
 } from '../../shared/connection/cancellation.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
-import { errnoOf, isTooLarge, type Product, toMysqlError } from './errors.ts'
+import { errnoOf, type Product, toMysqlError } from './errors.ts'
 import {
   createQueryKiller,
   isInTransaction,
@@ -88,7 +88,8 @@ interface Probe {
 }
 
 const interrupted = 1317
-const checkFailedOnMariadb = 4025
+/** A changed snapshot, a lock timeout and a deadlock. They are routine, and the procedures' handlers always see them. */
+const lockConflicts: readonly unknown[] = [1020, 1205, 1213]
 const probeEveryMs = 5_000
 /** The probe timeout for a connection that has responded before. */
 const probeWithinMs = 1_000
@@ -264,8 +265,9 @@ export function createCheckedConnections(
         discard()
         failures += 1
       }
-      // The server can skip a procedure's handler for these errors, which leaves its transaction open.
-      if (isTooLarge(cause) || errnoOf(cause) === checkFailedOnMariadb) discard()
+      // The server skips a procedure's handler for some errors, which leaves its transaction open and its settings in place.
+      // No manual lists them all, so the connection is kept only after errors that are known to be safe.
+      if (!options.isAtomic && !lockConflicts.includes(errnoOf(cause))) discard()
       throw error
     } finally {
       // After a kill, the connection is never reused: a late one would hit the next statement.
