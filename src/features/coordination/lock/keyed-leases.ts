@@ -98,14 +98,15 @@ export class KeyedLeases<Right extends Permit> {
   }
 
   /** @param combine gets one right for each distinct key, in sorted order. */
-  acquireAll<Held>(
+  acquireAll<Held extends Permit>(
     keys: readonly LockKey[],
     combine: Combine<Right, Held>,
     given: WaitMs | undefined,
   ): Promise<Held> {
     return this.#begin(async (call) => {
       const wait = this.#toWait('acquireAll', given, call)
-      return combine((await this.#acquireKeys('acquireAll', keys, wait)).rights)
+      const { rights, grants } = await this.#acquireKeys('acquireAll', keys, wait)
+      return this.#withLossCheck(combine(rights), grants)
     })
   }
 
@@ -195,6 +196,25 @@ export class KeyedLeases<Right extends Permit> {
   #handOut(key: LockKey, grant: Grant): Right {
     if (grant instanceof Entry) grant.isAcquired = true
     return this.#wrapLease(String(key), this.#keep(grant))
+  }
+
+  /** Makes `await using` end as `run` does. A caller of `release` has had its result, so the disposal then reports nothing. */
+  #withLossCheck<Held extends Permit>(permit: Held, grants: readonly Grant[]): Held {
+    const { release } = permit
+    let wasReleased = false
+    return Object.assign(permit, {
+      release(): Promise<boolean> {
+        wasReleased = true
+        return release()
+      },
+      [Symbol.asyncDispose]: async (): Promise<void> => {
+        const mustCheck = !wasReleased
+        const isCutOff = this.#isClosed && !permit.isHeld()
+        // A failure is reported as `leaseReleaseFailed`.
+        await permit.release().then(ignore, ignore)
+        if (mustCheck) for (const grant of grants) this.#requireKept(grant, permit, isCutOff)
+      },
+    })
   }
 
   /** Inside a `run`, the detector of deadlocks must know whether anything awaits the call. */
@@ -307,7 +327,7 @@ export class KeyedLeases<Right extends Permit> {
       this.#leaseName(key),
       this.#toWait(method, given, call),
     )
-    if (grant !== undefined) return this.#handOut(key, grant)
+    if (grant !== undefined) return this.#withLossCheck(this.#handOut(key, grant), [grant])
     return method === 'tryAcquire' ? undefined : this.#throwBusy(key)
   }
 

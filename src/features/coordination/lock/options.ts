@@ -78,7 +78,7 @@ export interface LockOptions {
    */
   readonly reentrant?: boolean
   /**
-   * Whether `run` throws `lease-lost` if the key was lost during the work. Use `false` if an overlap is harmless, or if another
+   * Whether `run` and `await using` throw `lease-lost` if the key was lost during the work. Use `false` if an overlap is harmless, or if another
    * resource has checked the token.
    * @defaultValue `true`, unless `held.fence` has passed
    */

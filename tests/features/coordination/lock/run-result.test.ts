@@ -32,6 +32,27 @@ it(
 )
 
 it(
+  'throws at the end of await using, unless the holder has called release',
+  withNode(async ({ node }) => {
+    async function use(acquiring, work) {
+      await using held = await acquiring
+      await work(held)
+    }
+    for (const kind of kindsOf(node, {})) {
+      const evict = () => kind.evict('a')
+      await expect(use(kind.acquire('a'), evict)).rejects.toMatchObject(lost)
+      await expect(use(kind.tryAcquire('a'), evict)).rejects.toMatchObject(lost)
+      await use(kind.acquire('a'), (held) => evict().then(held.release))
+      await use(kind.acquire('a'), () => {})
+    }
+    const seats = lock(node, 'seat')
+    await expect(use(seats.acquireAll([1, 2]), () => seats.evict(2))).rejects.toMatchObject(lost)
+    const tolerant = lock(node, 'report', { throwIfLost: false })
+    await use(tolerant.acquire('a'), () => tolerant.evict('a'))
+  }),
+)
+
+it(
   'throws from an HTTP fence whose lock was lost',
   withNode(async ({ node }) => {
     const { inspection } = await node.port('leases')
