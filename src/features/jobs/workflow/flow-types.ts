@@ -155,7 +155,10 @@ export interface ChildOptions<Result> extends FlowCallOptions, CompensationOptio
   readonly detached?: boolean
   /** The priority of the child, as in `begin`. */
   readonly priority?: number
-  /** The group of the child, such as a tenant, as in `begin`. */
+  /**
+   * The group of the child, such as a tenant, as in `begin`.
+   * @defaultValue the group of the run
+   */
   readonly group?: string
   /** The delay before the child starts, as in `begin`. */
   readonly delayMs?: number

@@ -53,8 +53,11 @@ export function createChildren(
     const extras = {
       parent: { name: about.workflow, id: about.id, key: id, ...(isDetached && { isDetached }) },
     }
+    // The group is usually a tenant, whose fair share, limits and quotas also cover the children.
+    const { group } = claim.job
+    const beginOptions = { ...(group !== '' && { group }), ...options, id }
     try {
-      const job = await target.prepare(decodeValue(input), { ...options, id }, extras)
+      const job = await target.prepare(decodeValue(input), beginOptions, extras)
       if (claim.isHeld()) await addOnce(call, job)
     } catch (thrown) {
       if (outcomeOf(thrown) !== 'invalid') throw thrown
