@@ -53,6 +53,20 @@ engineSuite('zookeeper', 'the client of ZooKeeper', () => {
     return sessions
   }
 
+  it('a request that cannot be encoded is invalid, and those queued with it succeed', async () => {
+    const client = open()
+    const unencodable = () => client.change({ delete: `${root}/none`, version: 2 ** 31 })
+    // The first round is queued until the handshake, and the second is sent at once.
+    for (let round = 0; round < 2; round += 1) {
+      const calls = [client.exists('/'), unencodable(), client.exists('/')]
+      expect(await Promise.allSettled(calls)).toMatchObject([
+        { status: 'fulfilled' },
+        { reason: { outcome: 'invalid', cause: expect.any(RangeError) } },
+        { status: 'fulfilled' },
+      ])
+    }
+  }, 10_000)
+
   it('a session goes on over lost connections, with its nodes and its watches', async () => {
     const [client, other] = [open(), open()]
     const path = `${root}/here`

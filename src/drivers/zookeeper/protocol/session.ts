@@ -4,12 +4,24 @@
  *
  * The local deadline is three quarters of the timeout. A follower forwards heartbeats to the leader every half tick, and may
  * crash first. A session lasts at least two ticks, so the leader's view lags by at most a quarter of it.
+ *
+ * A session is in one of four states:
+ * - Disconnected: there is no `connection`. `run` tries the servers in turn, and requests wait in `unsent`.
+ * - Handshaking: a `connection` is open, but the server has not yet accepted the session. Requests still wait.
+ * - Established: `isEstablished` is set, and requests are sent at once. The loss of the connection leads back to the
+ *   first state, with the same session id.
+ * - Over: `over` is aborted, and every request is rejected. This is final; the caller needs a new session.
+ *
+ * Until it settles, a request is in exactly one of `unsent` and `inFlight`. A server responds in the order of the
+ * requests, so each response belongs to the first of `inFlight`. When a connection is lost, the requests that are safe
+ * to retry return to the front of `unsent`, and the others fail with an unknown outcome.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
+  InvalidArgumentError,
   isHoldfastError,
   LimitExceededError,
   outcomeOf,
@@ -54,12 +66,14 @@ export interface ZookeeperRequest<Reply> {
 }
 
 interface PendingRequest extends ZookeeperRequest<unknown> {
+  /** The encoded request. Each send writes a new `xid` into it. */
+  readonly frame: Buffer
   /** The request fails if there is no connection by this time. */
   readonly untilMs: number
+  /** The number by which a response names its request. */
   xid: number
   sentMs: number
   sends: number
-  sizeBytes: number
   resolve(response: never): void
   reject(error: Error): void
 }
@@ -79,6 +93,9 @@ const connectWithinMs = 4_000
 /** A read that ends every connection must not be repeated for ever. */
 const sendsMax = 5
 const retry = { baseMs: 50, capMs: 500, jitter: 'equal' } as const
+/** A frame begins with its length, and the `xid` follows. */
+const lengthBytes = 4
+// The protocol reserves these xids for messages that are not part of the ordered requests.
 const pingXid = -2
 const loginXid = -4
 const watchesXid = -8
@@ -96,16 +113,18 @@ export class ZookeeperSession {
   private connection: Connection | undefined
   /** Why the last connection failed, as the end of a message. */
   private lastFailure = ''
-  private isGreeted = false
+  private isEstablished = false
   private id = 0n
   private password: Uint8Array = Buffer.alloc(16)
   private timeoutMs: number
+  /** The newest transaction seen. A server that is behind it refuses the handshake, so reads never go back in time. */
   private lastZxid = 0n
   private lastXid = 0
-  private waiting: PendingRequest[] = []
+  private unsent: PendingRequest[] = []
   private inFlight: PendingRequest[] = []
   /** The send time of the last message that got a response. */
   private lastContactMs = 0
+  /** The send time of the last handshake or request. */
   private lastSentMs = 0
   /** The send time of the outstanding ping. */
   private pingMs: number | undefined
@@ -137,15 +156,17 @@ export class ZookeeperSession {
     return this.lastContactMs + this.timeoutMs * safeSessionFraction * (1 - leaseDriftMargin)
   }
 
+  /** @throws {InvalidArgumentError} The request cannot be encoded. Nothing was sent. */
   request<Reply>(request: ZookeeperRequest<Reply>): Promise<Reply> {
     const response = new Promise<Reply>((resolve, reject) => {
       const { signal } = this.over
       if (signal.aborted) return reject(sessionEndedError(signal.reason))
+      // Encoding comes before queueing, so that its failure cannot interrupt the sending of other requests.
+      const frame = encodeRequest(request)
       const untilMs = this.nowMs() + connectWithinMs
-      const unsent = { untilMs, xid: 0, sentMs: 0, sends: 0, sizeBytes: 0 }
-      const pending: PendingRequest = { ...request, ...unsent, resolve, reject }
-      if (this.isGreeted) this.send(pending)
-      else this.waiting.push(pending)
+      const pending = { ...request, frame, untilMs, xid: 0, sentMs: 0, sends: 0, resolve, reject }
+      if (this.isEstablished) this.send(pending)
+      else this.unsent.push(pending)
     })
     return this.hold.during(response)
   }
@@ -155,7 +176,7 @@ export class ZookeeperSession {
     if (this.over.signal.aborted) return
     const { close: type } = requestTypes
     const closeRequest = { type, write() {}, read() {} }
-    if (this.isGreeted) await this.request(closeRequest).catch(() => {}) // it expires by itself
+    if (this.isEstablished) await this.request(closeRequest).catch(() => {}) // it expires by itself
     this.end(new ClosedError('the session of ZooKeeper was closed'))
   }
 
@@ -169,6 +190,7 @@ export class ZookeeperSession {
     )
   }
 
+  /** Enters the final state. Safe to repeat. */
   private end(reason: Error): void {
     if (this.over.signal.aborted) return
     this.timer?.cancel()
@@ -176,10 +198,11 @@ export class ZookeeperSession {
     this.over.abort(reason)
     this.connection?.end()
     this.onDisconnect()
-    for (const pending of this.waiting.splice(0)) pending.reject(sessionEndedError(reason))
+    for (const pending of this.unsent.splice(0)) pending.reject(sessionEndedError(reason))
     this.watches.end()
   }
 
+  /** Keeps a connection until the session is over. It pauses only once every server has failed in a row. */
   private async run(): Promise<void> {
     const { servers, outage, isBackground: background } = this.settings
     const { random, timers } = this.runtime
@@ -213,7 +236,7 @@ export class ZookeeperSession {
     const timeoutMs = this.silentMsMax()
     const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
     let closed = (_: Error | undefined): void => {}
-    const isClosed = new Promise<Error | undefined>((resolve) => {
+    const whenClosed = new Promise<Error | undefined>((resolve) => {
       closed = resolve
     })
     const message = (bytes: Buffer): void => this.receive(bytes)
@@ -226,12 +249,16 @@ export class ZookeeperSession {
     if (this.over.signal.aborted) return connection.end()
     this.connection = connection
     this.lastSentMs = this.nowMs()
+    // The fields are the protocol version, the last zxid, the timeout, the session's id and password, and whether a
+    // read-only server will do. The id 0 asks for a new session.
     const handshake = new JuteWriter().int(0).long(this.lastZxid).int(sessionMs).long(this.id)
     connection.send(handshake.bytes(this.password).bool(false).frame())
-    const timer = scheduleTimeout(timers, timeoutMs, () => this.isGreeted || connection.end())
-    const cause = await isClosed
+    const timer = scheduleTimeout(timers, timeoutMs, () => {
+      if (!this.isEstablished) connection.end()
+    })
+    const cause = await whenClosed
     timer.cancel()
-    const wasConnected = this.isGreeted
+    const wasConnected = this.isEstablished
     // The response that was too long belongs to the oldest request.
     const isTooLong = cause instanceof LimitExceededError && this.inFlight[0]?.repeatable
     if (isTooLong) this.inFlight.shift()?.reject(cause)
@@ -242,7 +269,7 @@ export class ZookeeperSession {
   }
 
   private onHandshake(from: JuteReader): void {
-    from.int()
+    from.int() // the protocol version
     const timeoutMs = from.int()
     const id = from.long()
     if (timeoutMs <= 0) {
@@ -260,15 +287,16 @@ export class ZookeeperSession {
     this.timeoutMs = timeoutMs
     this.password = Buffer.from(from.bytes())
     this.lastContactMs = this.lastSentMs
-    this.isGreeted = true
+    this.isEstablished = true
     this.settings.outage.recovered()
+    // A login and watches belong to a connection, and must be in place before the requests that rely on them.
     const { user, password } = credentials
     if (user !== undefined) {
       const login = new JuteWriter().int(loginXid).int(requestTypes.login).int(0).text('digest')
       this.connection?.send(login.text(`${user}:${password}`).frame())
     }
     for (const item of this.watches.rearm(this.lastZxid)) this.connection?.send(item.frame())
-    for (const pending of this.waiting.splice(0)) this.send(pending)
+    for (const pending of this.unsent.splice(0)) this.send(pending)
   }
 
   private send(pending: PendingRequest): void {
@@ -276,51 +304,52 @@ export class ZookeeperSession {
     pending.xid = this.lastXid
     pending.sentMs = this.nowMs()
     this.lastSentMs = pending.sentMs
-    const message = new JuteWriter().int(pending.xid).int(pending.type)
-    pending.write(message)
-    const frame = message.frame()
     pending.sends += 1
-    pending.sizeBytes = frame.length - 4
+    pending.frame.writeInt32BE(pending.xid, lengthBytes)
     this.inFlight.push(pending)
-    this.connection?.send(frame)
+    this.connection?.send(pending.frame)
   }
 
   private receive(bytes: Buffer): void {
     try {
       const from = new JuteReader(bytes)
-      if (!this.isGreeted) {
-        this.onHandshake(from)
-        return
-      }
-      const xid = from.int()
-      const zxid = from.long()
-      const error = from.int()
-      if (zxid > 0n) this.lastZxid = zxid
-      if (xid === eventXid) {
-        this.watches.notify(from)
-        return
-      }
-      if (refusesSession(error) || (xid === loginXid && error !== 0)) {
-        for (const { reject } of this.inFlight.splice(0)) reject(errorForCode(error))
-        this.end(errorForCode(error))
-      } else if (xid === pingXid) {
-        this.lastContactMs = Math.max(this.lastContactMs, this.pingMs ?? 0)
-        this.pingMs = undefined
-      } else if (xid !== watchesXid && xid !== loginXid) {
-        this.onResponse(xid, error, from, zxid)
-      }
+      if (this.isEstablished) this.onMessage(from)
+      else this.onHandshake(from)
     } catch {
       this.connection?.end() // the message is malformed
     }
   }
 
+  private onMessage(from: JuteReader): void {
+    const xid = from.int()
+    const zxid = from.long()
+    const error = from.int()
+    if (zxid > 0n) this.lastZxid = zxid
+    if (xid === eventXid) {
+      this.watches.notify(from)
+      return
+    }
+    const isLoginRefused = xid === loginXid && error !== 0
+    if (isLoginRefused || refusesSession(error)) {
+      // The server has applied none of these, so `end` must not give them an unknown outcome.
+      for (const { reject } of this.inFlight.splice(0)) reject(errorForCode(error))
+      this.end(errorForCode(error))
+    } else if (xid === pingXid) {
+      this.lastContactMs = Math.max(this.lastContactMs, this.pingMs ?? 0)
+      this.pingMs = undefined
+    } else if (xid !== watchesXid && xid !== loginXid) {
+      this.onResponse(xid, error, from, zxid)
+    }
+  }
+
   private onResponse(xid: number, error: number, from: JuteReader, zxid: bigint): void {
-    const pending = this.inFlight.shift()
+    const [pending] = this.inFlight
     if (pending?.xid !== xid) {
-      if (pending) this.inFlight.unshift(pending)
+      // Responses can no longer be matched with their requests.
       this.connection?.end()
       return
     }
+    this.inFlight.shift()
     this.lastContactMs = Math.max(this.lastContactMs, pending.sentMs)
     pending.onReply?.(error)
     if (error === sessionExpired) this.end(errorForCode(error))
@@ -333,6 +362,7 @@ export class ZookeeperSession {
       pending.resolve(pending.read(from, zxid) as never)
     } catch (cause) {
       pending.reject(cause as Error)
+      // A refused change of a multi is an ordinary result. Any other error makes `receive` end the connection.
       if (!isHoldfastError(cause)) throw cause
     }
   }
@@ -340,15 +370,15 @@ export class ZookeeperSession {
   private onDisconnect(): void {
     if (this.connection === undefined) return
     this.connection = undefined
-    this.isGreeted = false
+    this.isEstablished = false
     this.pingMs = undefined
-    const lost = this.inFlight.splice(0)
-    const isRepeated = ({ repeatable, sends }: PendingRequest) =>
-      repeatable === true && sends < sendsMax
-    this.waiting = [...lost.filter(isRepeated), ...this.waiting]
-    for (const item of lost) {
-      if (!isRepeated(item)) item.reject(noResponseError(item.repeatable === true, item.sizeBytes))
+    const retried: PendingRequest[] = []
+    for (const pending of this.inFlight.splice(0)) {
+      const { repeatable = false, sends, frame } = pending
+      if (repeatable && sends < sendsMax) retried.push(pending)
+      else pending.reject(noResponseError(repeatable, frame.length - lengthBytes))
     }
+    this.unsent = [...retried, ...this.unsent]
     for (const listener of [...this.interrupted]) listener()
   }
 
@@ -357,6 +387,7 @@ export class ZookeeperSession {
     return Math.min(5_000, Math.max(500, this.timeoutMs / 4))
   }
 
+  /** One timer checks the deadlines of the session, of its requests and of its connection. */
   private tick(): void {
     if (this.over.signal.aborted) return
     const nowMs = this.nowMs()
@@ -371,20 +402,40 @@ export class ZookeeperSession {
       this.end(new UnavailableError(`no server of ZooKeeper could be reached${this.lastFailure}`))
       return
     }
-    const isLate = ({ untilMs }: PendingRequest): boolean => untilMs < nowMs
-    const late = this.waiting.filter(isLate)
-    this.waiting = this.waiting.filter((pending) => !isLate(pending))
-    for (const { reject } of late)
+    this.rejectOverdue(nowMs)
+    if (this.isEstablished) this.keepAlive(nowMs)
+  }
+
+  private rejectOverdue(nowMs: number): void {
+    const overdue = this.unsent.filter(({ untilMs }) => untilMs < nowMs)
+    this.unsent = this.unsent.filter(({ untilMs }) => untilMs >= nowMs)
+    for (const { reject } of overdue)
       reject(new UnavailableError(`ZooKeeper is unavailable${this.lastFailure}`))
-    if (!this.isGreeted) return
+  }
+
+  /** Leaves a server that has stopped responding, and pings one that has had nothing to respond to. */
+  private keepAlive(nowMs: number): void {
     const oldestMs = Math.min(this.inFlight[0]?.sentMs ?? nowMs, this.pingMs ?? nowMs)
     if (nowMs - oldestMs > this.silentMsMax()) {
       this.connection?.end()
       return
     }
-    if (this.pingMs !== undefined || nowMs - this.lastContactMs < this.timeoutMs / 5) return
+    const isIdle = nowMs - this.lastContactMs >= this.timeoutMs / 5
+    if (!isIdle || this.pingMs !== undefined) return
     this.pingMs = nowMs
     this.connection?.send(new JuteWriter().int(pingXid).int(requestTypes.ping).frame())
+  }
+}
+
+/** Encodes a request with the xid 0. */
+function encodeRequest(request: ZookeeperRequest<unknown>): Buffer {
+  try {
+    const message = new JuteWriter().int(0).int(request.type)
+    request.write(message)
+    return message.frame()
+  } catch (cause) {
+    const message = `the request cannot be encoded for ZooKeeper: ${errorMessage(cause)}`
+    throw new InvalidArgumentError(message, { cause })
   }
 }
 
