@@ -101,6 +101,10 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
     throw new LimitExceededError('the cluster has reached its limit of client sessions')
   }
 
+  /**
+   * Sends a command under a session and a number, which all its retries share. If the cluster refuses the number, as
+   * after the session has expired, the command gets a new one, but only if no earlier attempt can have been executed.
+   */
   async function write(call: string, values: readonly unknown[]): Promise<unknown> {
     const untilMs = clock.monotonicMs() + options.callTimeoutMs
     for (;;) {

@@ -7,6 +7,10 @@
  * each expiry, and at least every `tickMs`. The next leader adds the time since it applied the last command, up to `tickMs`.
  * That command was stamped before it was applied, so the clock still never runs ahead. The rest of an election or an outage
  * is not counted, which leaves holders time to renew.
+ *
+ * On each member the clock is in one of three states. It is idle while the member does not lead. It is announcing from
+ * the start of a term as leader until `clock.lead` has been applied. After that it is running: `base` is set, `stamp`
+ * gives the time, and `alarm` schedules the ticks. A new term or the loss of the leadership clears `base`.
  */
 import { isHoldfastError } from '../../core/errors/errors.ts'
 import type { RaftHost, RaftHostStatus } from '../../core/protocols/hosts/raft/types.ts'
@@ -29,6 +33,7 @@ export interface LeaderClockOptions {
   readonly tickMs: number
 }
 
+/** Ties the cluster's time to this member's monotonic clock: it was `machineMs` at `monotonicMs`. */
 interface ClockBase {
   readonly term: number
   readonly machineMs: number
@@ -47,9 +52,12 @@ export function leaderClock(
   const { clock, timers, tasks, random } = runtime
   const stopped = new AbortController()
   const { signal } = stopped
+  /** The last term for which `announce` was started. */
   let announcedTerm = 0
   let base: ClockBase | undefined
+  /** The timer for the next tick. `atMs` is in the cluster's time. */
   let alarm: { readonly timer: Timer; readonly atMs: number } | undefined
+  /** Whether a tick is being proposed. The alarm is set again when that ends. */
   let ticking = false
   /** When the last command or snapshot was applied, by the monotonic clock. This member's own `clock.lead` is left out. */
   let appliedAtMs = clock.monotonicMs()
@@ -60,6 +68,7 @@ export function leaderClock(
   const isLeaderIn = (term: number): boolean =>
     !signal.aborted && role === 'leader' && currentTerm === term
 
+  /** Proposes `clock.lead` until it is applied or the term is over, and then starts the clock. */
   async function announce(term: number): Promise<void> {
     const clusterId = random.id('cluster-id')
     while (isLeaderIn(term)) {

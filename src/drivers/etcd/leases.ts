@@ -1,6 +1,11 @@
 /**
  * A `LeaseStore` on etcd. Each attempt is a key attached to the session of its process, and the oldest keys hold the lease.
  * The fencing token is the key's creation revision plus the base of the namespace.
+ *
+ * An acquire is one transaction that creates the attempt's key unless it exists, and reads all keys of the name.
+ * `handleResult` then finds the attempt's place among them: it holds the lease, or it waits by watching the keys ahead
+ * of it. Repeating an acquire is therefore harmless, and keeps the place. An attempt stays in `attempts`, and keeps its
+ * session alive, from its first request until `forget`.
  */
 import {
   isHoldfastError,
@@ -95,6 +100,7 @@ export function etcdLeases(
     if (existing !== undefined && !existing.lost.aborted) return existing
     forget(attemptId)
     const session = await sessions.enter(ttlMs)
+    // A concurrent request of the same attempt may have entered a session meanwhile.
     attempts.get(attemptId)?.leave()
     attempts.set(attemptId, session)
     return session
@@ -111,6 +117,7 @@ export function etcdLeases(
     const index = entries.findIndex((entry) => entry.key === key)
     const ownEntry = entries[index]
     if (ownEntry === undefined) {
+      // An exclusive request that does not wait creates no key while the name is taken.
       forget(attemptId)
       return { askAgainInMs: 1_000 }
     }
@@ -132,17 +139,12 @@ export function etcdLeases(
       return { askAgainInMs: 1_000 }
     }
     const target = getWaitCondition(shares, index)
-    const watchesOneKey = 'entry' in target
-    const before = (watchesOneKey ? [entries[target.entry]] : entries.slice(0, index)).map(
-      (entry) => entry?.key ?? '',
-    )
-    waits.wait(attemptId, line, {
-      keys: watchesOneKey ? { key: before[0] ?? '' } : queueRange(name),
-      entries: new Set(before),
-      departures: watchesOneKey ? 1 : target.departures,
-      revision,
-      session: session.lost,
-    })
+    const keysAhead = entries.slice(0, index).map((entry) => entry.key)
+    const watched =
+      'entry' in target
+        ? watchOneKey(entries[target.entry]?.key ?? '')
+        : { keys: queueRange(name), entries: new Set(keysAhead), departures: target.departures }
+    waits.wait(attemptId, line, { ...watched, revision, session: session.lost })
     return { askAgainInMs: retryAfterMs }
   }
 
@@ -162,6 +164,7 @@ export function etcdLeases(
           session?.abandon(error as Error)
           continue
         }
+        // After an unknown outcome the key may exist, so the attempt keeps its session until it is withdrawn.
         if (isFirst && outcomeOf(error) !== 'unknown') forget(attemptId)
         throw error
       }
@@ -270,6 +273,9 @@ export function etcdLeases(
   return store
 }
 
+const watchOneKey = (key: string) => ({ keys: { key }, entries: new Set([key]), departures: 1 })
+
+/** etcd no longer has the session's lease, so the transaction has written nothing. */
 const isLeaseLost = (error: unknown): boolean =>
   isHoldfastError(error) && error.code === 'lease-lost'
 

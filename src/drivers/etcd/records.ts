@@ -1,5 +1,8 @@
 /**
  * A `RecordStore` on etcd, without due times. A version is the revision of the last write plus the base of the namespace.
+ *
+ * Every write is a compare-and-set on the key's revision. A record that has expired can still be stored, and then
+ * counts as absent, so a failed comparison reads the key in the same transaction and the write decides again.
  */
 import { isHoldfastError, StoreBusyError, UnavailableError } from '../../core/errors/errors.ts'
 import type {
@@ -82,14 +85,12 @@ export function etcdRecords(
     const wake = wakes ? [{ put: wakeKey(space), value: '' }] : []
     const put = spacePrefix(space) + key
     if (expiresInMs === 0 && expected !== 'absent') return [{ delete: { key: put } }, ...wake]
-    const kept = { endsMs: before?.endsMs ?? 0, lease: before?.stored.lease ?? 0n }
-    const { endsMs, lease } =
-      expiresInMs === undefined
-        ? kept
-        : {
-            endsMs: Math.ceil(clock.wallMs()) + expiresInMs,
-            lease: await expiry.leaseFor(expiresInMs),
-          }
+    let endsMs = before?.endsMs ?? 0
+    let lease = before?.stored.lease ?? 0n
+    if (expiresInMs !== undefined) {
+      endsMs = Math.ceil(clock.wallMs()) + expiresInMs
+      lease = await expiry.leaseFor(expiresInMs)
+    }
     return [{ put, value: encodeRecord(endsMs, value), lease }, ...wake]
   }
 
@@ -127,6 +128,10 @@ export function etcdRecords(
     }
   }
 
+  /**
+   * Adds to a counter by compare-and-set. An addition with an id also stores its sum under a key of its own, in the
+   * same transaction, and a repeat returns that sum.
+   */
   async function add(space: string, key: string, addition: Addition): Promise<bigint | undefined> {
     const { id, retainMs = retainMsDefault } = addition
     const record = spacePrefix(space) + key
@@ -134,16 +139,20 @@ export function etcdRecords(
     const reads = [record, dedupeKey].map((name) => ({ get: { key: name } }))
     // If this process made the last addition, the cached value saves a round trip.
     const last = lastSums.get(record)
-    const fetched = last === undefined && (await client.transact({ compare: [], success: reads }))
-    let entries = fetched ? firstTwoEntries(fetched) : [last]
+    const readEntries = async () =>
+      firstTwoEntries(await client.transact({ compare: [], success: reads }))
+    let isCached = last !== undefined
+    let entries = isCached ? [last] : await readEntries()
     for (let tries = 1; tries <= triesMax; tries += 1) {
       const [stored, dedupeEntry] = entries
       const before = expiry.decodeLive(dedupeEntry)
       if (id !== undefined && before !== undefined) return BigInt(before.value)
       const live = expiry.decodeLive(stored)
       const sum = applyAddition(key, live?.value, addition)
-      if (sum === undefined && entries.length === 1) {
-        entries = firstTwoEntries(await client.transact({ compare: [], success: reads }))
+      if (sum === undefined && isCached) {
+        // A refusal is not checked by a write, so it must not rest on a cached value.
+        entries = await readEntries()
+        isCached = false
         continue
       }
       if (sum === undefined) return undefined
@@ -166,6 +175,7 @@ export function etcdRecords(
       }
       lastSums.delete(record)
       entries = firstTwoEntries(result)
+      isCached = false
       await sleep(timers, backoffMs(conflictBackoff, random, 'etcd-add', tries))
     }
     throw new StoreBusyError(
@@ -296,6 +306,8 @@ function recordExpiry(client: EtcdClient, clock: Clock): RecordExpiry {
 
   return {
     async leaseFor(inMs) {
+      // A lease lasts a power of two of seconds, and at least a quarter longer than needed, so that later records can
+      // share it.
       const ttlS = Math.max(ttlMinSeconds, 2 ** Math.ceil(Math.log2((inMs / 1_000) * 1.25)))
       const cached = await (leases.get(ttlS) ?? grantLease(ttlS))
       if (cached.endMs - clock.monotonicMs() >= inMs) return cached.lease

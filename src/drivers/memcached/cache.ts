@@ -2,6 +2,15 @@
  * A `CacheStore` on memcached's meta commands. A fill lease holds the compare-and-set id of the value, or of an empty
  * placeholder. A second item, which only one process can add, excludes other loaders. The change log is a counter with one
  * item for each number.
+ *
+ * A change increments the counter, and then stores its keys under the new number. A watcher's position is two numbers:
+ * up to which one it has read the entries, and where the counter stood at that time. An entry that is missing from
+ * below the second number is a gap, after which all keys count as changed.
+ *
+ * The commands are `mg` (get), `ms` (set), `md` (delete) and `ma` (add). Their flags are `v`, `t` and `c` to return the
+ * value, the time left and the compare-and-set id, `T` for a time to live, `C` to compare an id, `ME` to store only a
+ * missing item, and `N` to create a missing one. `ma` starts at `J`, and adds `D`. A lease's token is the connection's
+ * number, the id of the item `…:right`, and the id of the value.
  */
 
 import { Buffer } from 'node:buffer'
@@ -82,6 +91,11 @@ export function memcachedCache(
     writers.set(route, writer)
     return writer(given)
   }
+  /**
+   * Changes the items, ends their fill leases, and logs their keys.
+   * @param first Commands to send before these.
+   * @returns The reply to the first command.
+   */
   async function sendChange(
     space: string,
     keys: readonly string[],
@@ -116,7 +130,9 @@ export function memcachedCache(
     const end = Number(counter.value)
     const all = { position: `${end} ${end}`, keys: 'all' } as const
     const [read = Number.NaN, endBefore = 0] = after?.split(' ').map(Number) ?? []
-    if (!(read <= end && end - read <= burstChangesMax)) return all
+    // Without a position, or after the counter has restarted, the log cannot be followed.
+    const canCatchUp = read <= end && end - read <= burstChangesMax
+    if (!canCatchUp) return all
     if (read === end) return { ...all, keys: [] }
     const entries = Array.from(
       { length: end - read },

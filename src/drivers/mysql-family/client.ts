@@ -239,7 +239,11 @@ type SizedBatch = <Result>(
 /** `KILL QUERY`, and MariaDB's `max_statement_time`. */
 const timeErrors: readonly unknown[] = [1317, 1969]
 
-/** Retries a batch with fewer bytes if the server refuses its transaction as too large. */
+/**
+ * Retries a batch with fewer bytes if the server refuses its transaction as too large. A batch with writes is retried
+ * once with nothing else. If its writes alone are too large, the caller gets an `InvalidArgumentError`, and splits
+ * them.
+ */
 function createSizedBatch(report: (error: unknown) => void): SizedBatch {
   const limits = createByteLimits(
     (error) =>

@@ -59,10 +59,15 @@ export function mysqlRecordBatches(connection: MysqlConnection, scope: Scope): R
   }
 }
 
+/**
+ * Sends a batch in lock order. The requests that were skipped are sent together again, a few times, and then each
+ * alone. Their replies are promises, so that the rest of the batch need not wait for them.
+ */
 export function skippingLocked<Request, Reply>(
   procedures: Procedures<Request, Reply>,
 ): SendBatch<Request, Reply> {
   const { nameOf, sendAlone, sendSorted } = procedures
+  /** The single requests in flight that may be waiting for a row. */
   let aloneCount = 0
 
   async function sendTogether(
@@ -150,6 +155,7 @@ export function writeProcedures(
       const writtenBits = BigInt(row.written)
       const skippedBits = BigInt(row.skipped)
       return writes.map((_, index) => {
+        // The procedure numbers the records from 1.
         const bit = 2n << BigInt(index)
         if (skippedBits & bit) return skipped
         return writtenBits & bit ? row.version : null

@@ -4,6 +4,10 @@
  * - Envelope: `holdfast1 `, one line of JSON, then the body as text.
  * - Plain: the body's bytes, with headers of NATS and the id in `Nats-Msg-Id`, as other programs write and read.
  *   `Holdfast-Envelope` holds as JSON what headers cannot, and the state of a retry or a dead letter.
+ *
+ * The id and key of a plain message are headers of NATS where they fit, and otherwise go into `Holdfast-Envelope`,
+ * whose fields win when both are present. A message of another program may have no id, and then gets one from its time
+ * and sequence, which is the same at each delivery. Both formats are stored, and other releases read them.
  */
 import { bytesOfText, textOfBytes } from '../../core/ports/data/byte-text.ts'
 import type { LogEntry } from '../../core/ports/log-store.ts'

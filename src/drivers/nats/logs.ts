@@ -94,6 +94,10 @@ export function natsLogs(
     return run.filter((message) => message !== undefined)
   }
 
+  /**
+   * Reads a page with one request for each message, sent in windows. A window is as large as the remaining page allows,
+   * judged by the size of the last messages. `next` is both the next offset and the sequence of the last message read.
+   */
   async function readPage(log: string, request: OffsetRequest): Promise<OffsetPage> {
     const { partition, offset, limit, sizeMax } = request
     const stream = streamFor(log, partition)
@@ -121,6 +125,7 @@ export function natsLogs(
       offset: message.sequence - 1,
       appendedAtMs: message.storedAtMs,
     }))
+    // The offset has moved further than the page is long if retention has deleted messages.
     return { entries, next, missed: next - offset > page.length }
   }
 

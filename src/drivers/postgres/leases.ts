@@ -1,6 +1,10 @@
 /**
  * `LeaseStore` on Postgres. Operations on uncontended locks are batched into one statement and one commit. Every other
  * operation is one call of a SQL function.
+ *
+ * The batches are a fast path that may decline, for example if the name is held. The call then falls back on a function
+ * of `routines/leases.sql`, which handles every case. While an old transaction keeps Postgres from removing row
+ * versions (`getHorizon`), the batches use variants of their statements that are made for that.
  */
 
 import type {
@@ -85,7 +89,9 @@ export function postgresLeases(
   const channel = `holdfast_${random.id('postgres-leases')}`
   const wakes = leaseWakes(timers, channel, (...args) => connection.listen(...args))
   const heartbeat = createWaiterHeartbeats(connection, timers, wakes, keyOf)
-  /** This set only saves a round trip. Leases that are not in it work too. */
+  /**
+   * Leases that came from the full function, whose release therefore skips the fast path. This only saves a round trip.
+   */
   const contended = new WeakSet<Lease>()
 
   const batchOptions = { sizeMax: 200, inFlightMax: 2, defer: setImmediate }
@@ -130,6 +136,9 @@ export function postgresLeases(
     }),
   })
 
+  /**
+   * Converts a reply. After a refusal it keeps the waiter alive, and after a grant it stops listening for its wake-up.
+   */
   function toResult(
     request: LeaseRequest,
     sentMs: number,

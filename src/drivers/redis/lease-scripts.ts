@@ -12,6 +12,10 @@
  * A hash (`arrivals`) holds each entry's arrival time and holder. The head of the queue has priority if it is fair or has waited
  * for over `overtakingMsMax`. Without priority it leaves the queue when it is woken. If it then loses the race, the argument
  * `waited` restores its position. An entry without an arrival has priority at once.
+ *
+ * The mode is character 1 of a lock's value, the token characters 2 to 17, and the attempt id begins at 18. The Lua
+ * text is sent to Redis with its comments, and a script's digest covers them, so the longer explanations stand before
+ * each part.
  */
 import { overtakingMsMax } from '../../core/ports/lease-store.ts'
 import { waiterHeartbeats as beats } from '../shared/polling/waiter-heartbeats.ts'
@@ -26,6 +30,15 @@ const waitersMax = 1_000
 
 /**
  * The clock, tokens and wait queue of the lease in the variable `key`, for both exclusive and shared leases.
+ *
+ * - `after` gives the next token.
+ * - `wake` tells a waiter to ask again after a delay.
+ * - `mustYield` says whether the caller must leave a free lease to the head of the queue. An unfair caller that has
+ *   left the queue to ask, and has waited longer than the head, need not.
+ * - `stand` joins the queue. An unfair waiter that returns is inserted by its time of arrival.
+ * - `pop`, `remove` and `leave` take out the head, one entry, or the entries of an attempt.
+ * - `heartbeat` gives a refused waiter a deadline for its next request, and removes those that have missed theirs. Fair
+ *   waiters are removed only when the lease is about to become free, since until then they hold nobody up.
  */
 export const waitQueueFunctions: string = `
 local call, sub, fmt = redis.call, string.sub, string.format
@@ -114,6 +127,15 @@ local function heartbeat(place, kind, attempt, channel, ms)
   return ms
 end`
 
+/**
+ * `turn` passes a free lock on. It wakes the first waiter, and asks the second to check a turn later in case the first
+ * is dead. The field `reserved` of `arrivals` notes that others wait behind a reservation, so that one which has
+ * expired unused can be recognized.
+ *
+ * `acquire` has three steps. If the lock is held, or reserved for another attempt, the caller joins the queue. If it is
+ * free but the head of the queue has priority, the caller joins too, and the head gets its turn. Otherwise the caller
+ * gets the lock.
+ */
 const lockFunctions = `${waitQueueFunctions}
 local function free(token) call('SET', key, 'f' .. fmt('%016.0f', token), 'PX', ${retainMs}) end
 -- The name is free: whose turn is it? A head with priority gets the name reserved for a while; if it is dead, it has lost

@@ -1,6 +1,11 @@
 /**
  * `LeaseStore` on Redis. Operations on uncontended locks are batched into one call of a short script. Every other operation is
  * one script call.
+ *
+ * There are three families of script. Those for a single key (`fastLock…` and `handOverLockScript`) are fast paths,
+ * which leave any other case to the next family. The lock scripts of `lease-scripts.ts` also keep the wait queue. Those
+ * of `shared-lease-scripts.ts` serve semaphores and read-write locks. A lock script fails on a name that is shared, and
+ * `ifShared` then runs its counterpart.
  */
 import { OutcomeUnknownError } from '../../core/errors/errors.ts'
 import type {
@@ -92,7 +97,7 @@ export function redisLeases(
   }
   const channel = `holdfast:wake:${random.id('redis-leases')}`
   const wakes = leaseWakes(timers, channel, (...args) => connection.subscribe(...args))
-  /** This set only saves a round trip. Leases that are not in it work too. */
+  /** Leases that are known to be shared, so that their calls skip the lock scripts. This only saves a round trip. */
   const sharedLeases = new WeakSet<Lease>()
 
   /** Resolves to -1 if the full script must decide. */
@@ -222,6 +227,8 @@ export function redisLeases(
         const sentMs = clock.monotonicMs()
         const values = [owner, `${next.attemptId} ${next.holder ?? ''}`, next.ttlMs]
         const token = (await connection.script(handOverLockScript, [key], values)) as number
+        // A positive token is the next holder's. A negative one means released but not handed over, and 0 that nothing
+        // was done.
         if (token > 0) return { held: true, next: toResult(next, sentMs, token, next.ttlMs) }
         if (token < 0) return acquireAfterRelease(true, next)
       }

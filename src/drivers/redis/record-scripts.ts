@@ -8,6 +8,7 @@
  * - `ends` (sorted set): key → expiry time.
  *
  * Each write deletes up to 50 expired records. That is more than a write can add, so they cannot pile up.
+ * If a script has deleted 50 (`#old == 50`), others may be left, and it must check its own key for expiry too.
  */
 import { allowOom } from './server/out-of-memory.ts'
 

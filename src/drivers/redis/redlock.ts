@@ -222,6 +222,10 @@ export function redlockLeases(
     const call = [voteScript, attemptId, ttlMs, holder, restartDelayMs, releasedId] as const
     return broadcast(name, call, voteOptions(ttlMs))
   }
+  /**
+   * Decides an acquire. It succeeds with a quorum that still has time left. If the missing replies could make a quorum,
+   * the outcome is unknown. Otherwise the votes are given back, and the attempt is refused.
+   */
   function toResult(request: LeaseRequest, sentMs: number, tally: Tally): LeaseAnswer {
     const { name, attemptId, ttlMs } = request
     const { yes, no, unknown } = tally

@@ -2,6 +2,10 @@
  * The Lua scripts for semaphores and read-write locks in Redis. Holders are in a sorted set, by lease expiry. Each member is
  * `x` (exclusive) or `s` (a reader), followed by the attempt id. A hash (`notes`) has "token/capacity holder" for each member,
  * and the waiter that has a reservation. The wait queue works as in `lease-scripts.ts`.
+ *
+ * Besides the holders, `notes` has `last`, the last token; `least`, a lower bound of the holders' capacities; and
+ * `head` and `until`, the waiter that has a turn and when that turn ends. Every script first removes the holders that
+ * have expired. `tell` wakes the head of the queue whenever there may be room.
  */
 
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
@@ -42,8 +46,14 @@ local function drop(attempt)
 end`
 
 /**
- * `ARGV`: attempt, time to live, holder, place, channel, time waited, kind, capacity (0 for a read-write lock). Returns the token and its
- * time to live, or 0 and the delay before the next try. The token is -1 if the wait queue is full.
+ * `ARGV`: attempt, time to live, holder, place, channel, time waited, kind, capacity (0 for a read-write lock). Returns
+ * the token and its time to live, or 0 and the delay before the next try. The token is -1 if the wait queue is full.
+ *
+ * 1. A caller that already holds the lease gets its token again.
+ * 2. There is `room` if both the caller's capacity and the smallest one among the holders allow another holder.
+ * 3. Even then the caller yields to a head of the queue that has priority. A head that has missed its turn is removed,
+ *    and the next one is considered.
+ * 4. Without room the caller joins the queue. Otherwise it becomes a holder, and wakes the next waiter if more may fit.
  */
 export const acquireSharedScript: string = allowOom(`${prelude}
 local attempt, ttl, holder, place, channel, waited, kind, capacity = unpack(ARGV)

@@ -15,6 +15,7 @@ export interface Attempt {
   isDoubtful: boolean
   /** The deadline of the granted lease. A repeated request does not extend it. */
   untilMs?: number
+  /** The watch of a waiting attempt. `what` is the znode that it watches, or else the names of the whole queue. */
   waits?: { line: PlaceInLine; readonly what: string } | undefined
 }
 

@@ -72,6 +72,10 @@ export function zookeeperLeases(
     }
   }
 
+  /**
+   * Enqueues the attempt and finds its place: it holds the lease, or it watches what is ahead of it. If that has
+   * changed before the watch was set, it looks again.
+   */
   async function tryAcquire(request: LeaseRequest): Promise<LeaseAnswer> {
     const { name, attemptId, line: waiter } = request
     const attempt = attempts.enter(request)
@@ -82,7 +86,8 @@ export function zookeeperLeases(
       const { node } = attempt
       const shares = queue.map(({ share }) => share)
       const index = queue.findIndex((entry) => entry.name === node?.name)
-      if (node !== undefined && index >= 0 && index < countHolders(shares)) {
+      const isHolder = index >= 0 && index < countHolders(shares)
+      if (node !== undefined && isHolder) {
         attempt.waits = undefined
         const token = base + node.created
         attempt.untilMs ??= client.validUntilMs()
@@ -108,6 +113,7 @@ export function zookeeperLeases(
     const folder = folderOf(name)
     const isAlive = attempt !== undefined && !attempt.session.client.lost.aborted
     const client = isAlive ? attempt.session.client : sessions.main()
+    // Unless the znode is known for certain, it is looked up by the attempt id in its name.
     let nodes = attempt?.node && !attempt.isDoubtful ? [attempt.node.name] : undefined
     if (nodes === undefined) {
       const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])

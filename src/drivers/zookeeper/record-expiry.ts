@@ -20,6 +20,9 @@ export interface RecordText {
   readonly value: string
 }
 
+/** The expiry of a deleted record. It lies in the past, so the record counts as absent. */
+export const tombstoneEndsMs = 1
+
 export const encodeRecord = ({ endsMs, value }: RecordText): string => `${endsMs} ${value}`
 
 export function decodeRecord({ value }: Node): RecordText {
@@ -42,12 +45,13 @@ const batchSize = 100
 
 export function recordExpiry(root: string, clock: Clock): RecordExpiry {
   const lists = `${root}/ends`
+  /** The hours whose index list is known to exist. */
   const hours = new Set<number>()
 
-  /** A rewritten record has a newer index entry. A tombstone (`endsMs` of 1) does not store when it was deleted. */
+  /** A rewritten record has a newer index entry. A tombstone does not store when it was deleted. */
   function isSweepable(node: Node, entry: Node): boolean {
     const { endsMs } = decodeRecord(node)
-    if (endsMs === 1) return node.stat.modified <= entry.stat.created
+    if (endsMs === tombstoneEndsMs) return node.stat.modified <= entry.stat.created
     return endsMs !== 0 && endsMs <= clock.wallMs() - hourMs
   }
 

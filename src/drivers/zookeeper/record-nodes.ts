@@ -5,8 +5,8 @@ import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
 import { fallbackOn } from './protocol/errors.ts'
-import type { Change, Node, Stat } from './protocol/requests.ts'
-import { decodeRecord, type RecordExpiry } from './record-expiry.ts'
+import { type Change, type Node, pathOf, type Stat } from './protocol/requests.ts'
+import { decodeRecord, type RecordExpiry, tombstoneEndsMs } from './record-expiry.ts'
 
 /** A node as it was when this process last saw it, without a large value. */
 export interface CachedNode {
@@ -61,10 +61,13 @@ export function recordNodes(
     },
 
     async write(client, change, endsMs) {
-      const path = 'create' in change ? change.create : 'set' in change ? change.set : ''
-      const listedMs = endsMs === 1 ? clock.wallMs() : endsMs
-      const changes =
-        endsMs === 0 ? [change] : [change, await expiry.indexEntry(client, listedMs, path)]
+      const path = pathOf(change)
+      const changes = [change]
+      if (endsMs !== 0) {
+        // A tombstone is indexed under the time of the deletion.
+        const listedMs = endsMs === tombstoneEndsMs ? clock.wallMs() : endsMs
+        changes.push(await expiry.indexEntry(client, listedMs, path))
+      }
       const [result] =
         changes.length > 1 ? await client.changeAll(changes) : [await client.change(change)]
       const stat = result?.stat as Stat

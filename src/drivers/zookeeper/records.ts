@@ -1,6 +1,10 @@
 /**
  * A `RecordStore` on ZooKeeper, without due times. A version is the zxid of the last write plus the base of the namespace. A
  * deleted record remains for an hour as a tombstone.
+ *
+ * A write is a compare-and-set on the znode's own version number, which `nodes` caches beside the zxid for records that
+ * this process has seen. A record that has expired, or is a tombstone, counts as absent until the sweep of
+ * `record-expiry.ts` deletes its znode.
  */
 
 import { StoreBusyError } from '../../core/errors/errors.ts'
@@ -28,7 +32,13 @@ import {
 import { createBelow, decodeName, encodeName, ensure, rootOf } from './names.ts'
 import { fallbackOn, NodeRefusedError } from './protocol/errors.ts'
 import type { Change, Node, Stat } from './protocol/requests.ts'
-import { decodeRecord, encodeRecord, recordExpiry, sweeper } from './record-expiry.ts'
+import {
+  decodeRecord,
+  encodeRecord,
+  recordExpiry,
+  sweeper,
+  tombstoneEndsMs,
+} from './record-expiry.ts'
 import { recordNodes } from './record-nodes.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
@@ -46,6 +56,12 @@ const capabilities: RecordCapabilities = {
 /** The limit of attempts when other processes write concurrently. */
 const triesMax = 100
 const conflictBackoff = { baseMs: 2, capMs: 100, jitter: 'full' } as const
+
+const ignoreConflict = fallbackOn(['other-version', 'no-node'], undefined)
+
+/** A change that fails if the znode has been created or written since it was read. */
+const createOrSet = (path: string, value: string, version: number | undefined): Change =>
+  version === undefined ? { create: path, value } : { set: path, value, version }
 
 export function zookeeperRecords(
   sessions: ZookeeperSessions,
@@ -70,47 +86,62 @@ export function zookeeperRecords(
     await expiry.indexEntry(client, clock.wallMs() + retainMsDefault, '')
   }
 
+  /** @param currentMs The record's expiry so far, which a write without `expiresInMs` keeps. */
+  function endsMsAfter({ expiresInMs }: RecordWrite, currentMs: number): number {
+    if (expiresInMs === undefined) return currentMs
+    return expiresInMs === 0 ? tombstoneEndsMs : Math.ceil(clock.wallMs()) + expiresInMs
+  }
+
   async function put(request: RecordWrite): Promise<bigint | undefined> {
-    const { space, key, expected, value, expiresInMs } = request
+    const { expected } = request
     const base = await sessions.base()
-    const client = sessions.main()
-    const path = pathOf(space, key)
-    const expiryFor = (beforeMs: number): number => {
-      if (expiresInMs === undefined) return beforeMs
-      return expiresInMs === 0 ? 1 : Math.ceil(clock.wallMs()) + expiresInMs
-    }
-    if (expected === 'absent') {
-      const text = { endsMs: expiryFor(0), value: value ?? '' }
-      const created = await nodes
-        .create(client, path, encodeRecord(text), text.endsMs)
-        .catch(fallbackOn('node-exists', undefined))
-      if (created) return base + created.modified
-      const node = await read(client, path)
-      if (node && !expiry.isExpired(decodeRecord(node))) return undefined
-      const change = { set: path, value: encodeRecord(text), version: node?.stat.version ?? -1 }
-      const set = write(client, change, text.endsMs)
-      const stat = await set.catch(fallbackOn(['other-version', 'no-node'], undefined))
-      return stat && base + stat.modified
-    }
-    let seen = nodes.cached(path)
-    let present = value
-    if (value === undefined || seen?.stat.modified !== expected - base) {
-      const node = await read(client, path)
-      if (node === undefined || node.stat.modified !== expected - base) return undefined
-      seen = { stat: node.stat, endsMs: decodeRecord(node).endsMs }
-      present ??= decodeRecord(node).value
-    }
-    if (expiry.isExpired(seen)) return undefined
-    const endsMs = expiryFor(seen.endsMs)
-    const text = encodeRecord({ endsMs, value: endsMs === 1 ? '' : (present ?? '') })
-    const change = { set: path, value: text, version: seen.stat.version }
-    const stat = await write(client, change, endsMs).catch(
-      fallbackOn(['other-version', 'no-node'], undefined),
-    )
-    if (stat === undefined) nodes.forget(path)
+    const stat = await (expected === 'absent' ? insert(request) : update(request, expected - base))
     return stat && base + stat.modified
   }
 
+  /** Creates the znode, or overwrites one whose record has ended. */
+  async function insert(request: RecordWrite): Promise<Stat | undefined> {
+    const client = sessions.main()
+    const path = pathOf(request.space, request.key)
+    const endsMs = endsMsAfter(request, 0)
+    const text = encodeRecord({ endsMs, value: request.value ?? '' })
+    const created = await nodes
+      .create(client, path, text, endsMs)
+      .catch(fallbackOn('node-exists', undefined))
+    if (created) return created
+    const node = await read(client, path)
+    if (node && !expiry.isExpired(decodeRecord(node))) return undefined
+    const change = { set: path, value: text, version: node?.stat.version ?? -1 }
+    return write(client, change, endsMs).catch(ignoreConflict)
+  }
+
+  /** Overwrites a live record if its last write was the transaction `zxid`. */
+  async function update(request: RecordWrite, zxid: bigint): Promise<Stat | undefined> {
+    const client = sessions.main()
+    const path = pathOf(request.space, request.key)
+    let seen = nodes.cached(path)
+    let { value } = request
+    // The cache has no values, and a write without one must keep the stored value.
+    if (value === undefined || seen?.stat.modified !== zxid) {
+      const node = await read(client, path)
+      if (node === undefined || node.stat.modified !== zxid) return undefined
+      const stored = decodeRecord(node)
+      seen = { stat: node.stat, endsMs: stored.endsMs }
+      value ??= stored.value
+    }
+    if (expiry.isExpired(seen)) return undefined
+    const endsMs = endsMsAfter(request, seen.endsMs)
+    const text = encodeRecord({ endsMs, value: endsMs === tombstoneEndsMs ? '' : value })
+    const change = { set: path, value: text, version: seen.stat.version }
+    const stat = await write(client, change, endsMs).catch(ignoreConflict)
+    if (stat === undefined) nodes.forget(path)
+    return stat
+  }
+
+  /**
+   * Adds to a counter by compare-and-set. An addition with an id also stores its sum in a znode of its own, in the same
+   * transaction, and a repeat returns that sum. The first try may skip all reads, because a wrong guess fails its write.
+   */
   async function add(space: string, key: string, addition: Addition): Promise<bigint | undefined> {
     const { id, retainMs = retainMsDefault } = addition
     const client = sessions.main()
@@ -130,22 +161,18 @@ export function zookeeperRecords(
         : node && decodeRecord(node)
       const present = before && !expiry.isExpired(before) ? before : undefined
       const sum = applyAddition(key, present?.value, addition)
+      // A refusal is not checked by a write, so it must not rest on a cached value.
       if (sum === undefined && isCached) continue
       if (sum === undefined) return undefined
       const endsMs = present?.endsMs ?? 0
       const value = encodeRecord({ endsMs, value: String(sum) })
       const version = isCached ? last.stat.version : node?.stat.version
-      const changes: Change[] = [
-        version === undefined ? { create: path, value } : { set: path, value, version },
-      ]
+      const changes = [createOrSet(path, value, version)]
       if (id !== undefined) {
         const endMs = Math.ceil(clock.wallMs()) + retainMs
         const result = encodeRecord({ endsMs: endMs, value: String(sum) })
-        const { version: old } = dedupeNode?.stat ?? {}
         changes.push(
-          old === undefined
-            ? { create: dedupePath, value: result }
-            : { set: dedupePath, value: result, version: old },
+          createOrSet(dedupePath, result, dedupeNode?.stat.version),
           await expiry.indexEntry(client, endMs, dedupePath),
         )
       }

@@ -3,6 +3,10 @@
  * without a response may take effect now or later. A response timeout closes the connection.
  *
  * Concurrent calls may complete in any order.
+ *
+ * A link has at most one usable connection, and opens it when a call needs one. The connection becomes `current` only
+ * after the handshake has accepted the server. It ends in `dropConnection`, whatever the cause, which fails all that is
+ * pending on it. Nothing is sent again here: callers retry, and subscribers subscribe again.
  */
 import { asError, errorMessage } from '../../../core/errors/describe-error.ts'
 import {
@@ -72,8 +76,10 @@ interface PendingRequest {
 interface Connection {
   readonly stream: ByteStream
   readonly writer: FrameWriter
+  /** By request id. A call stays until its response, and a subscription until either side ends it. */
   readonly pending: Map<number, PendingRequest>
   broken: boolean
+  /** Whether the loop of `ping` runs. */
   pinging: boolean
   idlePing?: Timer
   /** The latest response to a call other than a ping. */
@@ -91,8 +97,11 @@ export function createLink(
 ): Link & { connect(): Promise<unknown> } {
   const { namespace, handshake, connectTimeoutMs = 1_000, answerTimeoutMs = 3_000 } = options
   const { clock, timers } = runtime
+  /** The attempt to connect, which all callers share. */
   let connecting: Promise<Connection> | undefined
+  /** The connection for new requests. */
   let current: Connection | undefined
+  /** The last connection that was opened, even if it is still in its handshake. `close` must end that one too. */
   let newest: Connection | undefined
   let lastId = 0
   let closed = false
@@ -107,11 +116,9 @@ export function createLink(
     }
     connection.stream.destroy()
     for (const pending of [...connection.pending.values()]) {
-      pending.fail(
-        pending.kind === 'call'
-          ? new OutcomeUnknownError(`no answer: ${reason}`)
-          : new UnavailableError(reason),
-      )
+      // Only a call can have changed something on the server.
+      if (pending.kind === 'call') pending.fail(new OutcomeUnknownError(`no answer: ${reason}`))
+      else pending.fail(new UnavailableError(reason))
     }
     connection.pending.clear()
   }
@@ -142,8 +149,10 @@ export function createLink(
 
   function pingWhenIdle(connection: Connection): void {
     const check = (): void => {
+      // The handshake's subscription is always pending.
+      const isIdle = connection.pending.size <= 1
       // A failed ping drops the connection.
-      if (connection.pending.size <= 1) request(connection, pingMethod, []).catch(() => {})
+      if (isIdle) request(connection, pingMethod, []).catch(() => {})
       pingWhenIdle(connection)
     }
     connection.idlePing = timers.schedule(idlePingEveryMs, check, { background: true })
@@ -193,6 +202,7 @@ export function createLink(
     return connection
   }
 
+  /** @throws If the frame cannot be encoded. It is encoded first, so that nothing stays pending in that case. */
   function sendRequest(connection: Connection, frame: object, pending: PendingRequest): number {
     const id = ++lastId
     connection.writer.send({ id, in: namespace, ...frame })
@@ -266,7 +276,9 @@ export function createLink(
           kind: 'subscription',
           resolve() {},
           fail: over,
-          news: (news) => subscription.stopped || subscriber.news(news),
+          news(news) {
+            if (!subscription.stopped) subscriber.news(news)
+          },
         }
         const id = sendRequest(connection, { call: method, with: values }, pending)
         if (!connection.pinging) ping(connection)

@@ -40,8 +40,11 @@ const reconnectBackoff = { baseMs: 200, capMs: 5_000, jitter: 'equal' } as const
 
 export function memberDirectory(runtime: Runtime, options: DirectoryOptions): MemberDirectory {
   const { members: given, clusterId } = options
+  /** The newest membership that the cluster has reported. */
   let known: Membership | undefined
+  /** The address from the last redirect. It is tried once. */
   let leaderHint: string | undefined
+  /** Positions in the rotation through the current members, and in that through the other given addresses. */
   let next = Math.floor(runtime.random.fraction('cluster-member') * given.length)
   let nextFallback = 0
   /** Attempts since a member last accepted this client, or since the last fallback. */
@@ -74,6 +77,7 @@ export function memberDirectory(runtime: Runtime, options: DirectoryOptions): Me
   function learn(membership: Membership): void {
     const { incarnation, index, isLeader } = membership
     if (incarnation === '' || !isSameCluster(incarnation)) return
+    // A follower may lag, so its report counts only if it is at least as new as the known one.
     if (isLeader || index >= (known?.index ?? 0)) known = membership
   }
 
@@ -91,9 +95,10 @@ export function memberDirectory(runtime: Runtime, options: DirectoryOptions): Me
     if (all.includes(address) || isRefusal(error)) failures.set(address, error)
     const refusal = [...failures.values()].find(isRefusal)
     if (refusal === undefined) return error
-    const isFinal = all.every((one) =>
-      known === undefined ? failures.has(one) : isRefusal(failures.get(one)),
-    )
+    // A cluster that was reached before may come back at an address that is only down, so then every address must refuse.
+    const isRuledOut = (one: string): boolean =>
+      known === undefined ? failures.has(one) : isRefusal(failures.get(one))
+    const isFinal = all.every(isRuledOut)
     return isFinal ? refusal : new UnavailableError(refusal.message, { cause: error })
   }
 

@@ -14,6 +14,7 @@ import type { Take } from './remote-rates.ts'
 const attemptsMax = 100
 
 export function applyWithRecords(take: Take, records: RecordStore): RateEngine['apply'] {
+  /** Applies all steps of one key in one compare-and-swap, and starts again after a conflict. */
   async function applyToKey(key: string, steps: readonly RateStep[]): Promise<StepResult[]> {
     // This request reads the cluster's clock, and fails if the table has no room for the key.
     const probe: RateAsk = {
@@ -51,6 +52,7 @@ export function applyWithRecords(take: Take, records: RecordStore): RateEngine['
   }
 
   return async (requests) => {
+    // A request may have steps for several keys. Keys are independent, so they are updated in parallel.
     const byKey = new Map<string, RateStep[]>()
     for (const step of requests.flat()) byKey.set(step[1], [...(byKey.get(step[1]) ?? []), step])
     const results = new Map<RateStep, Promise<StepResult>>()
@@ -74,6 +76,7 @@ export function applyWithRecords(take: Take, records: RecordStore): RateEngine['
   }
 }
 
+/** @returns The state after the step, or `undefined` if the key is to be deleted. */
 function applyStep(
   step: RateStep,
   stored: StoredRate | undefined,
@@ -91,9 +94,11 @@ function applyStep(
   const live = stored && stored[0] > nowMs ? stored : undefined
   const [endsMs, hits, windowEndsMs] = live ?? [nowMs + durationMs, 0, 0]
   if (kind === 'block') return [Math.max(endsMs, nowMs + durationMs), 0, 0, 1]
+  // A frozen counter, which has the end of its window as its third field, does not change until the penalty ends.
   if (kind === 'read' || windowEndsMs > 0) return live
   if (kind === 'undo') return live && [endsMs, Math.max(0, hits - 1), 0, 1]
   if (kind === 'hit' || hits < limit) return [endsMs, hits + 1, 0, 1]
+  // The limit is reached, so the hit starts a penalty, or a longer one.
   const penaltyMs = kind === 'double' ? amount * 2 ** Math.min(42, hits - limit) : amount
   return [
     nowMs + Math.min(rateDurationMaxMs, penaltyMs),

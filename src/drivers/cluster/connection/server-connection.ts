@@ -69,9 +69,11 @@ function serve(
   stream: ByteStream,
   onClose: () => void,
 ): void {
+  /** By request id, the function that ends each subscription. */
   const subscriptions = new Map<number, () => void>()
   let open = true
   let inFlight = 0
+  /** The bytes written since the stream's buffer became full. `drained` is set until it is empty again. */
   let bufferedBytes = 0
   let drained: Promise<void> | undefined
 
@@ -125,6 +127,8 @@ function serve(
       const source = Object.hasOwn(sources, method) ? sources[method] : undefined
       if (source === undefined)
         throw new InvalidArgumentError(`the member has no method "${method}"`)
+      // The connection may have closed while the service was being looked up, and then nothing else would end this
+      // subscription.
       const stop = source(createNotifier(id), ...(values as never[]))
       if (open) subscriptions.set(id, stop)
       else stop()

@@ -1,6 +1,10 @@
 /**
  * The leader's check of the quota. It refuses a command before the command is proposed, so members with different quotas, or
  * with none, still apply the same log alike.
+ *
+ * The state is known only as far as commands have been applied, so each admitted command reserves its predicted growth
+ * in `inFlight` until then. A command whose outcome is unknown may still be applied, and keeps its reservation in
+ * `late`.
  */
 import { isHoldfastError, LimitExceededError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { Observer } from '../../../core/observability/observer.ts'
@@ -72,6 +76,10 @@ export function createQuota(options: QuotaOptions): Quota {
     late = late.filter((entry) => !isSettled(entry))
   }
 
+  /**
+   * Whether the command fits into the quota. Beyond that, revocations have an allowance of their own, and what is not a
+   * record, such as a lease, may always use `reservedShare` of the quota.
+   */
   function fits({ bytes, addsRecords }: Reservation, isRevocation = false): boolean {
     if (late.length > 0) releaseLate()
     const usage = machine.usage()
@@ -123,6 +131,7 @@ export function createQuota(options: QuotaOptions): Quota {
       const reservation = { bytes, addsRecords: rule.addsRecords }
       const isRevocation = rule.isRevocation?.(...(command.with as never[]))
       if (fits(reservation, isRevocation)) return reserve(reservation, propose)
+      // A retry of a command that was applied only fetches its result, so it cannot grow the state.
       const isRepeat = number != null && machine.state.sessions.hasResult(number)
       return isRepeat ? propose() : refuse(call, stamp)
     },

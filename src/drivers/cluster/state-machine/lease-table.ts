@@ -3,6 +3,13 @@
  * every member.
  *
  * Rows are immutable, because open snapshots share them.
+ *
+ * When a name has room, its first waiter is woken and gets a turn: it must repeat its request by `turnEndsMs`, or it is
+ * removed. The table never grants a lease by itself, only in reply to a request. A request is granted if the name has
+ * room and no fair waiter is ahead of it.
+ *
+ * A reply with the token 0 is a refusal, whose `ms` says when to ask again. The token -1 says that the wait queue is
+ * full.
  */
 import { LimitExceededError } from '../../../core/errors/errors.ts'
 import {
@@ -116,7 +123,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
       load({ ...row, line: [{ ...first, turnEndsMs: nowMs + turnMs }, ...others] })
       wake(first.channel, first.attemptId)
     } else load(row)
-    // Unfair waiters before it, which may be dead, do not hold it up.
+    // The first fair waiter is woken too, so that unfair ones ahead of it, which may be dead, do not hold it up.
     const firstFair = row.line.find(({ fair }) => fair)
     if (firstFair && firstFair !== first && hasCapacity(row, firstFair.capacity))
       wake(firstFair.channel, firstFair.attemptId)
@@ -221,7 +228,9 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
         const holders = row.holders.filter(({ endsMs }) => endsMs > nowMs)
         const line = row.line.filter(({ endsMs, turnEndsMs = endsMs }) => turnEndsMs > nowMs)
         store({ name, holders, line }, nowMs)
-        if (line.length < 2 || line[0] === row.line[0]) continue
+        const hasFirstWaiterExpired = line[0] !== row.line[0]
+        if (!hasFirstWaiterExpired || line.length < 2) continue
+        // The next waiters may be dead too. Waking all of them lets the live ones show themselves at once.
         for (const { channel, attemptId } of line) wake(channel, attemptId)
         turnMissed?.(name)
       }

@@ -1,5 +1,13 @@
 /**
  * The replicated table of versioned records, with their due and expiry times. Callers pass the time.
+ *
+ * The table is a map of spaces. A space has its rows and the additions that it remembers by id, each with an index by
+ * time. One more index has the expiries of the rows of all spaces. Rows and additions are written only by `storeRow`,
+ * `remove`, `storeAddition` and `expireAdditions`, which keep the indexes and `size` in step. A space exists only while
+ * it has a row or an addition.
+ *
+ * Members of every release must compute the same table from the same commands. A change to a result, to a limit or to
+ * the order of the calls of `nextVersion` makes them diverge. Rows are immutable, because open snapshots share them.
  */
 import { InvalidArgumentError, LimitExceededError } from '../../../core/errors/errors.ts'
 import { requireInteger, requireLength, requireText } from '../../../core/options/arguments.ts'
@@ -19,7 +27,9 @@ import { clusterLimits } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
 
 export interface RecordRow extends StoredRecord {
+  /** When `take` may return the record. Absent: never. */
   readonly dueMs?: number
+  /** When the record expires. Absent: never. */
   readonly endsMs?: number
 }
 
@@ -79,9 +89,13 @@ export interface RecordTableOptions {
 }
 
 interface Space {
+  /** By `utf8SortKey` of the key, so that they are listed in the order of their bytes. */
   readonly rows: OrderedMap<RecordRow>
+  /** The `dueMs` of the rows, by key. */
   readonly due: ExpiryIndex
+  /** By key and id, joined with U+0000. */
   readonly additions: OrderedMap<AdditionRow>
+  /** The `forgetMs` of the additions, under the same names. */
   readonly forgets: ExpiryIndex
 }
 
@@ -97,8 +111,10 @@ const takenMax = 100
 
 export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTable {
   const spaces: OrderedMap<Space> = orderedMap()
+  /** The `endsMs` of the rows, by space and key, joined with U+0000. */
   const expiries = createExpiryIndex()
   const meter: Meter = { bytes: 0 }
+  /** The number of rows and additions. */
   let size = 0
 
   function getOrCreateSpace(name: string): Space {
@@ -169,6 +185,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       const version = nextVersion()
       if (expiresInMs === 0) remove(space, key)
       else {
+        // What the write leaves out stays as it is.
         const dueMs = dueInMs === undefined ? row?.dueMs : toDueMs(dueInMs, nowMs)
         const endsMs = expiresInMs === undefined ? row?.endsMs : nowMs + expiresInMs
         storeRow(space, rowWith({ key, value: value ?? row?.value ?? '', version }, dueMs, endsMs))
@@ -187,11 +204,10 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       if (existing) return existing.answer
       const row = rowOf(space, key)
       const sum = parseCounter(key, row?.value) + BigInt(by)
-      const isWithin = sum <= int64Max && sum >= -int64Max
-      if (!isWithin || (min !== undefined && sum < min) || (max !== undefined && sum > max)) {
-        return undefined
-      }
-      requireCapacity()
+      if (sum > int64Max || sum < -int64Max) return undefined
+      if (min !== undefined && sum < min) return undefined
+      if (max !== undefined && sum > max) return undefined
+requireCapacity()
       const written = { key, value: String(sum), version: nextVersion() }
       storeRow(space, rowWith(written, row?.dueMs, row?.endsMs))
       if (id !== undefined) {
@@ -205,6 +221,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       const { rows, due } = spaces.get(space) ?? {}
       const records: StoredRecord[] = []
       let length = 0
+      // The keys are copied first, because `storeRow` changes the index.
       for (const key of [...first(due?.until(nowMs) ?? [], limit)]) {
         const row = rows?.get(utf8SortKey(key))
         if (!row) continue
@@ -255,6 +272,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
   }
 }
 
+/** What a write would add, so that the leader can check its quota before it proposes the write. These change nothing. */
 function growthEstimates(
   spaces: OrderedMap<Space>,
 ): Pick<RecordTable, 'putGrowth' | 'addGrowth' | 'takeGrowth' | 'spacesWithExpiredIds'> {

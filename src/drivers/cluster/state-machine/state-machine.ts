@@ -5,6 +5,13 @@
  * A new leader first commits `clock.lead`. From then on only its stamps are accepted, and they continue from the machine's
  * time at that point. The clock may therefore pause between leaders but never jumps ahead, so a change of leader can only
  * lengthen a lease. Commands stamped by a former leader are rejected.
+ *
+ * Every member applies each command of the log in the same steps: `applyCommand` checks the stamp, `advance` moves the
+ * time and removes what has expired, `executeOnce` answers a client's retry from its session, and `execute` makes the
+ * change. A command that fails gives an error as its reply and never throws. Only then does `notify` call this member's
+ * listeners, so none of them sees a half-applied command.
+ *
+ * Only `state` is replicated. The other variables of the machine are derived from it, or local to this member.
  */
 
 import {
@@ -88,11 +95,13 @@ const wallMsMax = 2 ** 43
 const encoder = new TextEncoder()
 
 export function clusterMachine(): ClusterMachine {
+  /** The topics and wake-ups of the command that is being applied. `notify` sends and clears them. */
   const topics = new Set<string>()
   let wakes: { readonly channel: string; readonly attempt: string }[] = []
   const listeners = new Map<string, WakeListener>()
   const subscribers = topicSubscribers()
   let turnMissed: ((namespace: string, name: string) => void) | undefined
+  /** The next expiry of each namespace. `reindex` keeps this and `sizes` up to date. */
   const expiries = createExpiryIndex()
   const sizes = keyspaceSizes()
   const observers = newSubscribers()
@@ -108,6 +117,7 @@ export function clusterMachine(): ClusterMachine {
     restoring: undefined,
   }
 
+  /** The next fencing token or record version. Numbers always grow, and keep up with the leaders' wall clocks. */
   function nextNumber(): bigint {
     const wallMs = Math.min(wallMsMax, state.timeMs + state.wallOffsetMs)
     const least = BigInt(wallMs) * BigInt(numbersPerMs)
@@ -183,6 +193,7 @@ export function clusterMachine(): ClusterMachine {
     }
   }
 
+  /** Executes a numbered command unless its client's session already has the reply. */
   function executeOnce(index: number, command: Command): string {
     const { number } = command
     if (number === undefined) return encodeReply(respond(index, command))

@@ -1,6 +1,10 @@
 /**
  * Failover between etcd servers. All calls and streams use one server, and move together when it stops responding. A frozen
  * server keeps its streams open, so the client probes it while there are streams.
+ *
+ * `#moves` identifies the server in use. A caller remembers it before a request, and passes it to `moveFrom` after a
+ * failure, so that many failures at one server cause only one failover. A failover ends all streams and discards the
+ * login.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
@@ -40,9 +44,11 @@ export class Failover {
   #moves: number
   #isClosed = false
   #replyCount = 0
+  /** The login that all requests share, while it is in flight and after it has succeeded. */
   #login: Promise<string | undefined> | undefined
   /** The token of the last login. */
   #issued: string | undefined
+  /** `false` while a login is in flight, so that a request that fails with the old token does not discard the new one. */
   #isLoggedIn = false
   /** The method that was last denied. Calls that need no permission still succeed, and must not end the reported outage. */
   #denied: Call['method'] | undefined
@@ -140,6 +146,7 @@ export class Failover {
     return this.#servers[move % this.#servers.length] as URL
   }
 
+  /** Sends a call. It logs in again after a stale token, and tries the other servers if the call is safe to repeat. */
   async #send(call: Call, withToken: boolean): Promise<object> {
     const { method, body, timeoutMs = responseTimeoutMs, repeatable = false } = call
     let tries = 1

@@ -1,6 +1,10 @@
 /**
  * Consumer groups on the user's KafkaJS 2.2, whose consumer runs with its topic paused. KafkaJS passes its internal cluster to
  * each partition assigner, and the driver intercepts coordinator requests on that object.
+ *
+ * KafkaJS thus runs only the group protocol: join, sync and heartbeats. The intercepted requests call the
+ * `ConsumerHooks` of `member.ts`, which can hold a join back until the handlers have returned. Records are read
+ * elsewhere, and commits go through `createCoordinatorClient`.
  */
 import { CapabilityMissingError } from '../../../core/errors/errors.ts'
 import { isKafkaError } from '../client.ts'
@@ -145,8 +149,10 @@ function groupConsumer(
     retry: { retries: 5, restartOnFailure: async () => false },
   })
   let { memberId } = settings
+  /** From the last sync. KafkaJS's event of the assignment lacks the generation id. */
   let generation: Generation | undefined
   let joining: Promise<unknown> = Promise.resolve()
+  /** The joins that have begun and have no response yet. */
   let joins = 0
   let otherTopics: readonly string[] = []
   let isClosed = false

@@ -1,6 +1,16 @@
 /**
  * One member of a Kafka consumer group. It keeps a library's consumer running, replaces one that fails or falls silent, and
  * lets none join or leave before the work on its partitions has returned.
+ *
+ * `Member.#run` is a loop over consumers, and each consumer goes through generations of the group. The library drives a
+ * generation through `consumerHooks`:
+ * 1. `beforeJoin` revokes the partitions, and waits until their work has returned or their lease is over.
+ * 2. `beforeSync` notes the time from which the next lease counts.
+ * 3. `assigned` creates an `Ownership` (`ownership.ts`), which starts the work.
+ * 4. Each accepted `heartbeat` renews that lease, until a rebalance leads back to step 1.
+ *
+ * A consumer ends when its `ending` signal aborts: after an error, a timeout or a change of the topic. The next one
+ * takes over the member id, so the group need not wait for the old member's session to expire.
  */
 
 import {
@@ -37,6 +47,7 @@ const topicCheckMs = 5_000
 /** Limits both closing the consumer and leaving the group. If they fail, the group waits for the session timeout. */
 const leaveTimeoutMs = 2_000
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
+/** A coordinator that has moved is reported only after this many failures in a row. */
 const quietAttempts = 4
 /** Ends a consumer that has not failed. */
 const rejoin = Symbol('rejoin')
@@ -266,6 +277,7 @@ class Member {
     throw ending.signal.reason
   }
 
+  /** Leaves the group until the leader that made a wrong assignment has gone. */
   async #stayOut(assignment: Assignment): Promise<void> {
     const { signal } = this.#stopping
     if (this.#consumer !== undefined)

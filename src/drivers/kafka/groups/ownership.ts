@@ -1,6 +1,10 @@
 /**
  * A member's partitions during one generation of its group. They are a lease: Kafka keeps the member for a session timeout
  * after a heartbeat that it accepted, also if a rebalance begins. All are revoked together (eager rebalancing).
+ *
+ * An ownership goes from held to revoked to lost, and never back. Revoked asks the handlers to return; they may still
+ * commit. Lost means that another member may have the partitions, so commits are refused. `release` takes these steps
+ * in turn. The end of the lease or a refused commit skips to lost.
  */
 import { ClosedError, LeaseLostError, UnavailableError } from '../../../core/errors/errors.ts'
 import { leaseDriftMargin } from '../../../core/ports/lease-store.ts'
@@ -50,6 +54,7 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
   const { clock, timers } = runtime
   const revoked = new AbortController()
   const lost = new AbortController()
+  /** The signals of each call of `work` that is running. */
   const running = new Set<Record<'revoked' | 'lost', AbortController>>()
   const whenLost = new Promise((resolve) => lost.signal.addEventListener('abort', resolve))
   const working: Promise<void>[] = []
@@ -109,7 +114,9 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
     }
   }
 
+  /** The partitions whose work has not started, because record-based members may still have them. */
   let waiting = assignment.partitions
+  /** Starts the partitions that are free. It throws while any is left, so that `run` calls it again. */
   async function startWaiting(): Promise<void> {
     const offsets = await starts.find(waiting, async (fresh) => {
       if (!(await store(fresh))) throw lost.signal.reason

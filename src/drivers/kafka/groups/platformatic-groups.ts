@@ -1,6 +1,10 @@
 /**
  * Consumer groups over the `Consumer` of `@platformatic/kafka`. Its own retries are off: after a failure it keeps the old
  * coordinator, and it would repeat a rejected commit in the next generation.
+ *
+ * The library runs only the group protocol: join, sync and heartbeats. These requests are intercepted to call the
+ * `ConsumerHooks` of `member.ts`, which can hold a join back until the handlers have returned. Records are read
+ * elsewhere, and commits go through `createCoordinatorClient`.
  */
 import { CapabilityMissingError, ClosedError } from '../../../core/errors/errors.ts'
 import type { Metadata, PlatformaticClient } from '../platformatic-api.ts'
@@ -71,6 +75,7 @@ type OpenConsumer = (
 /** Disables the library's timeouts, because the driver has its own. */
 const noTimeoutMs = 2 ** 31 - 1
 
+/** Wraps the consumer's lookup of requests, so that those with an interceptor run through it. */
 function intercept(consumer: Consumer, key: symbol, interceptors: Map<string, Interceptor>): void {
   const getApi = (Reflect.get(consumer, key) as GetApi).bind(consumer)
   const intercepting: GetApi = (name, callback) =>

@@ -50,6 +50,7 @@ export function startOffsets(plan: MemberContext): StartOffsets {
    * All were read before that generation, so none skips a record appended after a member joined.
    */
   let ends: GroupOffsets | undefined
+  /** Whether `find` must check if the group is new. It need not once it has committed a start. */
   let mayBeNew = begin === 'newest' || plan.expectsOffsets
 
   async function firstOffsets(numbers: readonly number[]) {
@@ -81,6 +82,8 @@ export function startOffsets(plan: MemberContext): StartOffsets {
       const all = [...new Set([...partitionNumbers(identity.partitions), ...partitions])]
       const committed = await coordinator.committed(mayBeNew ? all : partitions)
       const isNew = mayBeNew && committed.size === 0 && !claim.hasBegun
+      // The offsets to commit. Later steps override earlier ones: the ends for a new group, then the checkpoints that
+      // are handed over, then the group's beginning for partitions that have neither these nor a committed offset.
       const fresh = new Map(isNew ? ends : [])
       // Where both have an offset, the earlier one skips nothing.
       for (const [number, offset] of claim.offsets)

@@ -1,6 +1,11 @@
 /**
  * Delivers batches to one topic: retries what Kafka calls retriable until a deadline, and tracks for each partition
  * whether an attempt may have been stored. Retries keep the producer id and sequence numbers, so the broker drops the repeats.
+ *
+ * `deliver` works in rounds. Each round sends the `pending` batches, one request for each leader, and moves every
+ * partition that is stored or has failed for good to `results`. A partition in `perhapsStored` stays there, so its
+ * failure has an unknown outcome even if a later attempt was plainly refused. After any failure the producer id is
+ * replaced, because the broker's sequence numbers may then differ from ours.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
@@ -52,6 +57,7 @@ interface DeliveryState {
 const backoff = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
 /** Batches that were waiting behind one that gave up get one attempt, not a whole deadline each. */
 const queuedWithinMs = 100
+/** The errors that a broker returns before it writes anything. */
 const beforeAppend =
   /^(NOT_ENOUGH_REPLICAS|UNKNOWN_TOPIC_OR_PARTITION)$|_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/
 /** A broker returns this to its first producer while it allocates producer ids. It is not an outage. */
@@ -59,6 +65,7 @@ const fetchingIds = /LOAD_IN_PROGRESS/
 /** Sequence numbers wrap to 0. */
 const sequenceCount = 2 ** 31
 const sequenceErrors = /SEQUENCE|PRODUCER_(ID|EPOCH)/
+/** A broker that returns one of these is responding, so its connections can be kept. */
 const brokerErrors = /LEADER|REPLICAS|REQUEST_TIMED_OUT|STORAGE|LOAD_IN_PROGRESS/
 
 /** Whether the error proves that no partition of the request was written. */

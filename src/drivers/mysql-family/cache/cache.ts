@@ -1,6 +1,12 @@
 /**
  * `CacheStore` on MySQL and MariaDB. The changes of one cache in one event loop tick are one commit. The server has no
  * notifications, so watchers poll.
+ *
+ * Each key is a row with its `value`, which is valid until `ends`, and its fill lease `token`, which lasts until
+ * `token_ends`. The sweep may delete the row after `row_ends`. A fill applies only while the row still has its token.
+ *
+ * An `INSERT` or `UPDATE` cannot return rows here. Claims and fills therefore infer their result from the reply's
+ * insert id or row count where they can, and read the rows in a second statement only where they cannot.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
@@ -41,15 +47,19 @@ const capabilities: CacheCapabilities = {
 }
 
 const nowMs = `${nowUs} div 1000`
-const asked = (more = ''): string => `json_table(?, '$[*]' columns (
+/** The table `k` of the keys in the JSON parameter, numbered by `n`, with these further columns. */
+const givenKeys = (more = ''): string => `json_table(?, '$[*]' columns (
   n for ordinality, in_space ${varchar(210)} path '$[0]', in_name ${varchar(512)} path '$[1]'${more})) as k`
-const itsRow =
+const joinRows =
   'straight_join holdfast_cache c force index (primary) on c.space = k.in_space and c.name = k.in_name'
 const tokenColumn = `, in_token ${varchar(100)} path '$[2]'`
 
 /**
- * An assignment sees those before it, so `token_ends` comes last. The reply has an insert id only if some key has a value or
- * another loader. Otherwise the caller has won every lease, and need not read the rows.
+ * Takes the lease of each key whose lease has ended and whose value is missing or stale.
+ *
+ * An assignment sees those before it, so `token_ends` comes last. The assignment to `ends` changes nothing: it sets the
+ * reply's insert id if the key has a value or another loader. Without an insert id the caller has won every lease, and
+ * need not read the rows.
  */
 function claimStatement(rows: string, staleMs: string): string {
   const isFree = `token_ends <= ${nowMs} and ends <= ${nowMs} + ${staleMs}`
@@ -62,19 +72,19 @@ on duplicate key update token = if(${isFree}, values(token), token),
 
 /** Each takes a JSON list of `[space, key, ...more]`. */
 const mariadbStatements = {
-  read: `select k.n, c.value, c.ends - ${nowMs} as left_ms from ${asked()} ${itsRow}`,
-  readClaims: `select k.n, c.value, c.ends - ${nowMs} as left_ms, c.token from ${asked()} ${itsRow}`,
-  readTokens: `select k.n, c.token from ${asked()} ${itsRow}`,
+  read: `select k.n, c.value, c.ends - ${nowMs} as left_ms from ${givenKeys()} ${joinRows}`,
+  readClaims: `select k.n, c.value, c.ends - ${nowMs} as left_ms, c.token from ${givenKeys()} ${joinRows}`,
+  readTokens: `select k.n, c.token from ${givenKeys()} ${joinRows}`,
   claim: claimStatement(
     `select k.in_space, k.in_name, k.in_token, ${nowMs} + k.ttl_ms, ${nowMs} + k.ttl_ms
-from ${asked(`${tokenColumn}, ttl_ms bigint path '$[3]', stale_ms bigint path '$[4]'`)}`,
+from ${givenKeys(`${tokenColumn}, ttl_ms bigint path '$[3]', stale_ms bigint path '$[4]'`)}`,
     'k.stale_ms',
   ),
   // It leaves a token that has ended, which shows afterwards which rows it has changed.
-  fill: `update ${asked(`${tokenColumn}, body ${longText} path '$[3]', retain_ms bigint path '$[4]', receipt ${varchar(100)} path '$[5]'`)} ${itsRow}
+  fill: `update ${givenKeys(`${tokenColumn}, body ${longText} path '$[3]', retain_ms bigint path '$[4]', receipt ${varchar(100)} path '$[5]'`)} ${joinRows}
 set c.value = k.body, c.ends = ${nowMs} + k.retain_ms, c.row_ends = ${nowMs} + k.retain_ms, c.token = k.receipt, c.token_ends = 0
 where c.token = k.in_token`,
-  release: `update ${asked(tokenColumn)} ${itsRow} set c.token = null, c.token_ends = 0 where c.token = k.in_token`,
+  release: `update ${givenKeys(tokenColumn)} ${joinRows} set c.token = null, c.token_ends = 0 where c.token = k.in_token`,
 }
 const mysqlStatements = Object.fromEntries(
   Object.entries(mariadbStatements).map(([name, text]) => [name, withMysqlCollation(text)]),
@@ -136,6 +146,10 @@ export function mysqlCache(
     Number((await call('holdfast_cache_sweep', deletesMax))[0]?.swept) === deletesMax
   const countInserts = sweepOnInserts(sweep)
 
+  /**
+   * @param logSteps How far the change log advances. 1 logs these keys, 0 logs nothing, and 2 leaves a gap, which
+   * watchers take for a change of all keys.
+   */
   async function write(space: string, changes: readonly Change[], logSteps: number) {
     const lists = [
       changes.map(({ key }) => key),

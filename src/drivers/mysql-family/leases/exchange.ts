@@ -1,5 +1,9 @@
 /**
  * Sends the acquisitions and releases of leases. Those of one event loop tick share a round trip and a commit.
+ *
+ * A batch is sorted by name, and its procedure replies in two ways. The steps that it ran as a set, without contention,
+ * are bits of `done` and share one token. Each other step has an item in `replies`. One whose row was locked is
+ * `skipped`, and is sent again alone.
  */
 import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
 import type { LeaseReply } from '../../shared/lease-replies.ts'

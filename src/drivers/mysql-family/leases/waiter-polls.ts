@@ -37,6 +37,8 @@ interface Position {
 
 const isLong = ({ intervalMs }: Wait): boolean => intervalMs === intervalMsMax
 
+const isTurn = ({ ahead, taken, capacity }: Position): boolean => ahead === 0 && taken < capacity
+
 function parsePosition([answer]: PollAnswers): Position | undefined {
   if (!answer) return undefined
   const [capacity, ahead, taken] = JSON.parse(answer) as [number, number, number]
@@ -145,7 +147,8 @@ export class WaiterPolls {
       if (positions === undefined) {
         // The waiter's next heartbeat starts the polls again.
         this.#sleeping.delete(wait)
-      } else if (row === undefined || (row.ahead === 0 && row.taken < row.capacity)) {
+      } else if (row === undefined || isTurn(row)) {
+        // A waiter that has lost its place must ask again too.
         const wasSleeping = this.#sleeping.delete(wait)
         if (wasSleeping) wait.line.wake()
       } else {

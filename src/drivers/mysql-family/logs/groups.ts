@@ -81,6 +81,7 @@ export function mysqlLogGroups(
   return {
     heartbeat: (log, group, { member, ttlMs, begin, starts = [], keeps, ends }) =>
       logs.use(log, async (handle) => {
+        // A member that keeps exactly its share needs only a renewal, which is batched with those of other groups.
         const current = currentClaims(handle, group, keeps)
         const mayBeBalanced = ends.length === 0 && current.length > 0
         const renewal = { log: handle.id, group, member, ttlMs, keeps: current }

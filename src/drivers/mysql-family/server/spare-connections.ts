@@ -5,6 +5,10 @@
  * A statement uses the pool if that has a connection for it right now. Otherwise it uses one of two spare connections,
  * and an urgent statement may use a third, or else an overflow connection. They are opened on demand with the pool's options, and do not keep the process
  * alive.
+ *
+ * A statement that finds no connection waits in `waiting`, and every release calls `serveWaiters`. An urgent one that
+ * has waited too long is also put into `overdue`, until it is served by either route. All connections beside the user's
+ * pool come from one pool of our own, so the limits are kept by `sparesInUse` and `overflow`.
  */
 import type { Clock, Timers } from '../../../core/runtime/clock.ts'
 import { unref } from '../../../core/runtime/lifecycle/process-hold.ts'

@@ -130,6 +130,10 @@ export function logsWithExisting(
       return { after: checkpoint ?? floor, isNew: checkpoint === undefined, seenMs }
     }
 
+    /**
+     * Runs the work on the stream's one partition. Each commit also moves the durable consumer, so that the stream can
+     * drop what the group has handled.
+     */
     async function runPartition(part: Partition): Promise<void> {
       // A failure releases the partition, which is reassigned after a delay.
       let { after, isNew, seenMs } = await outage.track(findStart(part))
@@ -142,6 +146,7 @@ export function logsWithExisting(
           async read(page) {
             const signal = page.signal ? anySignal([part.revoked, page.signal]) : part.revoked
             const read = await store.read(log, 0, after, { ...page, signal })
+            // A new group has missed nothing, even if the stream has dropped its first messages.
             const missed = read.missed && !isNew
             if (read.entries.length > 0) isNew = false
             after = read.next
@@ -159,6 +164,7 @@ export function logsWithExisting(
       }
     }
 
+    // The durable consumer decides where the group begins, so the records must not.
     const member = store.join(log, group, { ...join, begin: 'oldest' }, runPartition)
     const left = new AbortController()
     const signal = anySignal([left.signal, closed.signal])

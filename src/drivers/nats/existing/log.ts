@@ -69,6 +69,8 @@ export function existingLog(
         bytes += message.data.length
         next = message.sequence
       }
+      // Where other subjects lie between, several requests find the same message. So the next window is twice as wide
+      // as this one had results, within the page's size.
       const fitting = Math.ceil((sizeMax * page.length) / (bytes + 1))
       width = Math.max(1, Math.min(windowMax, 2 * (page.length - before), fitting))
     }

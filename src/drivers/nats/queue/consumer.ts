@@ -3,6 +3,10 @@
  *
  * JetStream applies a late acknowledgement to the newest delivery. Each message therefore has a local deadline, counted from
  * before the pull, after which the consumer sends nothing about it.
+ *
+ * Two loops run side by side. `#pullLoop` pulls until `stop`, and `#renewLeases` runs until nothing is in flight. A
+ * message in `#inFlight` is `held` from its arrival, `lost` once its deadline has passed, and `ending` from the call of
+ * `end` until its acknowledgement has settled. A lost message takes up capacity until its handler calls `end` too.
  */
 
 import type { ReceiveOptions } from '../../../core/ports/queue-store.ts'
@@ -89,6 +93,7 @@ export class StreamConsumer {
     this.#running = this.#run()
   }
 
+  /** Settles a message. `decide` is called synchronously, and only if the message is still held. */
   async end(
     receipt: string,
     decide: (message: PulledMessage) => AckAction,
@@ -211,6 +216,7 @@ export class StreamConsumer {
       try {
         if (sources === undefined || failures > 0 || clock.monotonicMs() >= prepareAtMs) {
           sources = await this.#prepare()
+          // The first checks come soon, because consumers that start together are the ones that race.
           prepareAtMs = clock.monotonicMs() + Math.min(100 * 4 ** prepares, prepareEveryMs)
           prepares += 1
         }

@@ -67,7 +67,8 @@ export async function pull(
       else if (!message.reply) endWith(parseStatus(source, message))
       else {
         arrived(toPulledMessage(source, message))
-        if (++received === count) ended.notify()
+        received += 1
+        if (received === count) ended.notify()
       }
     },
   })

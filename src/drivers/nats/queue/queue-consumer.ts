@@ -3,6 +3,11 @@
  *
  * Nothing is ever published to an existing stream, because its other consumers would get it too. A retry is a negative
  * acknowledgement there, and what needs a copy goes to the queue's own streams, which are read beside it.
+ *
+ * `own` (`#managed`) is the three streams that Holdfast keeps for a queue: ready, delayed and dead. `theirs`
+ * (`#external`) is the existing stream, if the queue is one. `#consumer` pulls what handlers get, and `#mover` pulls
+ * the delayed stream and copies what is due to the ready one. A copy is always stored before its original is
+ * acknowledged.
  */
 
 import { outcomeOf } from '../../../core/errors/errors.ts'
@@ -57,7 +62,7 @@ export class QueueConsumer implements Inflow {
   readonly #runtime: Runtime
   readonly #stream: Stream
   readonly #rescueOutage: Outage
-  /** Receipts that the receiver has not seen. */
+  /** The receipts of messages that are held back from the receiver, which must not be told if they are lost. */
   readonly #unseen = new Set<string>()
   /**
    * By message id, the settlements that store a copy. The copy can arrive before its original is acknowledged, and a handler

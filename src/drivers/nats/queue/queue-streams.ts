@@ -47,6 +47,7 @@ export function queueStreams(
   const ready = streams.named(queue, 'ready')
   const delayed = streams.named(queue, 'delayed')
   const dead = streams.named(queue, 'dead')
+  /** How many more messages this process may send, as of the last refresh. Other senders can overshoot the limit. */
   let capacity = 0
   let refreshAtMs = 0
   let refreshing: Promise<boolean> | undefined

@@ -1,6 +1,10 @@
 /**
  * `LeaseStore` on Postgres advisory locks. A lock is released as soon as its process's connection ends, rather than after a
  * time to live. All locks of a process share one session.
+ *
+ * Advisory locks are reentrant within a session, so Postgres would grant a lock twice to this process. `held` and
+ * `pendingAcquires` prevent that: a name that is in either is not asked for again. `held` counts only while the session
+ * lives, and is cleared when a new one opens. A renewal merely proves that the session is still there.
  */
 
 import { LeaseLostError } from '../../../core/errors/errors.ts'

@@ -3,6 +3,9 @@
  * only when the archive has confirmed, so the log waits on the server while no backup runs.
  *
  * A promoted standby continues the log of its former primary. Its slot is new, so it must still have the files that the archive lacks.
+ *
+ * The log is read in rounds. A round commits a heartbeat, notes how far the log is flushed, and returns pieces until
+ * `next` has reached that end. Only its last piece has `untilMs`, the time up to which the archive is then complete.
  */
 import { Buffer } from 'node:buffer'
 import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
@@ -107,6 +110,7 @@ export async function openWalReader(
   const size = BigInt(fileBytes)
   const log = await openServerLog(connection, first)
   const [archivedSystem = system, archivedTimeline, byte, , tail] = position?.split('/') ?? []
+  /** The position in the log of the next byte to ship. */
   let next = byte === undefined ? (BigInt(first.kept) / size) * size : BigInt(byte)
   /** That of the latest piece. */
   let shippedTimeline = archivedTimeline
@@ -149,6 +153,7 @@ export async function openWalReader(
       const length = Math.min(pieceBytes, fileBytes - offset, Number(end - next))
       const bytes = await log.read(next, length)
       const history = (isNewTimeline && (await readHistory(connection, fileTimeline))) || undefined
+      // The file may have been recycled while it was read.
       await readFlushedLsn()
       if (bytes.length < length)
         throw new CorruptDataError(`log archiving cannot continue: ${file} is gone`)

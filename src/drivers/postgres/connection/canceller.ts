@@ -1,5 +1,9 @@
 /**
  * Cancels a statement that has timed out, and finds its outcome.
+ *
+ * A cancel request has no response, and can miss its statement. It is therefore repeated until the statement ends, and
+ * `pg_stat_activity` shows whether the statement still runs. The caller does not wait for all that: `outcome` settles
+ * after a short time, while `ended` tells the dispatcher when to close the connection.
  */
 import { describeError } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../../core/errors/errors.ts'
@@ -86,6 +90,7 @@ export function createStatementCanceller(options: CancellerOptions): StatementCa
     let isRequested = false
     let misses = 0
 
+    /** Sends one cancel request, unless that would do harm. @returns Whether to keep waiting for the statement. */
     async function attempt(number: number): Promise<boolean> {
       if (isClosed) return false
       const needsInspection = number > 0 || isMigration || traits.hasSynchronousStandby
@@ -93,7 +98,8 @@ export function createStatementCanceller(options: CancellerOptions): StatementCa
       const backend = backends?.find(({ pid }) => pid === session.announcedPid)
       if (isMigration) return backend !== undefined
       // Cancelling this wait would publish a commit that the standby lacks. A pooler hides which backend is ours.
-      if (backend ? backend.stalled : backends?.some(({ stalled }) => stalled)) return true
+      const mayAwaitStandby = backend ? backend.stalled : backends?.some(({ stalled }) => stalled)
+      if (mayAwaitStandby) return true
       isRequested = true
       await session.cancel(timers)
       // The server gets the requests but shows no such statement, so the connection is dead or the pooler has not sent it.

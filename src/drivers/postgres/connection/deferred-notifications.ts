@@ -32,12 +32,15 @@ const pauseMaxMs = 200
 
 /** Polls for the end of other sessions' transactions. A prepared one ends with `COMMIT PREPARED`. */
 export function createTransactionWatcher(options: TransactionWatcherOptions): TransactionWatcher {
+  /** By transaction id. */
   const open = new Map<string, { readonly payloads: Set<string>; polls: number }>()
   let next: { readonly timer: Timer; readonly pauseMs: number } | undefined
   let isPolling = false
+  /** A transaction was added during the poll, so the pause starts again from the shortest. */
   let hasNew = false
   let isClosed = false
 
+  /** Schedules a poll, unless an earlier one is scheduled. A poll in flight schedules the next one itself. */
   function pollIn(pauseMs: number): void {
     if (isClosed || isPolling || (next !== undefined && next.pauseMs <= pauseMs)) return
     next?.timer.cancel()
@@ -117,6 +120,10 @@ export function createDeferredNotifications(
     options.deliver(key.slice(0, end), key.slice(end + 1))
   }
 
+  /**
+   * Repeats each payload, unless its sender has just sent it. The last tick always does, as the sender may have exited
+   * since.
+   */
   function tick(): void {
     for (const [key, state] of polled) {
       state.ticksLeft -= 1
@@ -133,6 +140,7 @@ export function createDeferredNotifications(
       const [, id, payload] = deferredPattern.exec(text) ?? []
       const key = `${channel}\0${payload ?? text}`
       const existing = polled.get(key)
+      // An ordinary notification.
       if (payload === undefined) {
         if (existing !== undefined) existing.isFresh = true
         return options.deliver(channel, text)

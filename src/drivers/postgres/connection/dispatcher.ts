@@ -4,6 +4,11 @@
  *
  * A statement that times out is cancelled, and keeps its connection until the server has stopped working on it. A locked table
  * therefore cannot make the driver open more connections.
+ *
+ * A statement passes through three stages: queued until a lane has capacity (`lanes.ts`), borrowing a connection, and
+ * running. Its timeout covers all three. In the first two nothing was sent, so it fails as not applied, and a
+ * connection that arrives late is returned unused. In the last, `canceller.ts` finds the outcome, and `expire` takes
+ * over from `start` both the caller's promise and the release of the connection.
  */
 
 import { describeError } from '../../../core/errors/describe-error.ts'
@@ -77,6 +82,7 @@ export class Dispatcher {
         | { readonly connection: BorrowedConnection; readonly response: Promise<Result> }
         | undefined
       let isExpired = false
+      // Frees all that the statement holds. It runs twice if a connection arrives after the timeout.
       const end = (connection: BorrowedConnection | undefined, isHealthy: boolean): void => {
         timer.cancel()
         dequeue()
@@ -100,6 +106,7 @@ export class Dispatcher {
           if (isExpired && running) return
           const error = toPostgresError(cause)
           const { code = '' } = describeError(cause)
+          // The server has become a standby.
           if (code === readOnly) this.#discardIdle(error)
           reject(error)
           end(connection, harmlessCodes.test(code))
@@ -168,7 +175,11 @@ export class Dispatcher {
     return true
   }
 
-  /** @returns a function that takes the statement out of its queue. */
+  /**
+   * Queues a statement, and starts it if a lane is free. An urgent one that stays queued becomes overdue, and may then
+   * open an overflow connection.
+   * @returns A function that takes the statement out of its queue.
+   */
   #enqueue({ text, isUrgent }: StatementKind, start: Waiter['start']): () => void {
     let queue = isUrgent ? this.#urgentQueue : this.#normalQueue
     const waiter: Waiter = { lanes: isUrgent ? this.#lanes.urgent : this.#lanes.normal, start }

@@ -1,5 +1,8 @@
 /**
  * The sources of connections among which the dispatcher chooses: the user's pool, and the small pools that the driver owns.
+ *
+ * The driver owns three lanes. `spare` serves while the user's pool is full. `reserved` is kept for urgent statements,
+ * such as heartbeats. `overflow` serves urgent statements that have waited too long even so.
  */
 import type { Timer, Timers } from '../../../core/runtime/clock.ts'
 import { overflowSlots, overflowSlotsMax } from '../../shared/connection/overflow.ts'
@@ -100,6 +103,7 @@ interface DedicatedLaneOptions {
 interface Slot {
   session?: Session
   isLost: boolean
+  /** Whether it was borrowed since the last trim, which closes the others. */
   wasUsed: boolean
 }
 
@@ -162,6 +166,7 @@ function createDedicatedLane(
   }
 }
 
+/** Shares the overflow lane among kinds of statement, so that one blocked kind cannot take all its connections. */
 function createOverflowLanes(lane: Lane): (text: string) => Lane {
   const slots = overflowSlots()
   return (text) => ({
@@ -199,6 +204,7 @@ export function createLanes({ client, sessions, directSessions, timers }: LaneOp
   })
   const dedicated = [spare, reserved, overflow]
   const overflowFor = createOverflowLanes(overflow)
+  // A wrapper around a pool cannot be copied, so its statements must queue in the pool after all.
   if (pool && !('unsafe' in client) && !isCopyable(client)) {
     const always: Lane = { ...pool, hasCapacity: () => true }
     return {

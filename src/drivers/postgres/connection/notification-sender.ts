@@ -1,6 +1,9 @@
 /**
  * Sends the notifications of one channel. A transaction that notifies holds a server-wide lock while it commits, so
  * notifications are sent in batches, after the commit that they announce.
+ *
+ * The first half of this file batches: at most one background statement is in flight, and a short pause follows it. The
+ * second half, `WakeUpGuard`, decides when a caller must wait for its notification.
  */
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
@@ -37,6 +40,7 @@ export function createNotificationSender(
   channel: string,
 ): NotificationSender {
   const { timers } = runtime
+  /** The payloads for the next background statement. */
   const pending = new Set<string>()
   let sending: Promise<unknown> = Promise.resolve()
   let isThrottled = false
@@ -137,11 +141,15 @@ export function createWakeUpGuard<Key>(
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
   requestPolls: (keys: readonly Key[]) => Promise<unknown>,
 ): WakeUpGuard<Key> {
+  /** For each key, the poll request that covers it. Until its `untilMs`, a call for that key need not wait. */
   const requests = new Map<Key, PollRequest>()
+  /** The keys of the next renewal. One statement renews the requests of all keys that are in use. */
   const usedSinceRenewal = new Set<Key>()
   let renewedAtMs = Number.NEGATIVE_INFINITY
   let calledAtMs = Number.NEGATIVE_INFINITY
+  /** The length of the current run of calls that follow each other closely. */
   let calls = 0
+  /** Calls do not wait before this time. See `wait`. */
   let waitsFromMs = Number.NEGATIVE_INFINITY
 
   function recordCall(nowMs: number): void {
@@ -153,7 +161,8 @@ export function createWakeUpGuard<Key>(
     const startMs = clock.monotonicMs()
     await settledWithin(timers, wait.maxMs, sending)
     calledAtMs = clock.monotonicMs()
-    if (calledAtMs - startMs >= 0.9 * wait.maxMs) waitsFromMs = calledAtMs + wait.suspendedMs
+    const hasTimedOut = calledAtMs - startMs >= 0.9 * wait.maxMs
+    if (hasTimedOut) waitsFromMs = calledAtMs + wait.suspendedMs
   }
 
   /** A key keeps its earlier request until the server has the new one. */
@@ -171,6 +180,10 @@ export function createWakeUpGuard<Key>(
 
   const isPolled = (key: Key, nowMs: number): boolean => nowMs < (requests.get(key)?.untilMs ?? 0)
 
+  /**
+   * Makes sure that listeners poll for these keys.
+   * @returns The requests that the server has not received yet.
+   */
   function keepPolled(keys: readonly Key[], nowMs: number): Promise<unknown>[] {
     for (const key of keys) usedSinceRenewal.add(key)
     if (nowMs - renewedAtMs >= pollRequest.renewedMs) {
@@ -193,7 +206,8 @@ export function createWakeUpGuard<Key>(
       const nowMs = clock.monotonicMs()
       recordCall(nowMs)
       const mayWait = nowMs >= waitsFromMs
-      if (inBackground === undefined || (calls <= busy.calls && mayWait)) return waitFor(atOnce())
+      const isOccasional = calls <= busy.calls
+      if (inBackground === undefined || (isOccasional && mayWait)) return waitFor(atOnce())
       inBackground()
       const sending = keepPolled(keys, nowMs)
       return sending.length > 0 && mayWait ? waitFor(Promise.all(sending)) : undefined

@@ -70,10 +70,13 @@ function createPrimaryFinder(
   servers: readonly Candidate[],
   onFound: (primary: Candidate) => void,
 ): () => Promise<Candidate> {
+  /** Servers whose last probe failed. They are probed again, but a search does not wait for them. */
   const unreachable = new Set<Candidate>()
+  /** The timeline of the last primary that was found. Each promotion starts a higher one. */
   let lastTimeline = 0
   let pendingSearch: Promise<Candidate> | undefined
 
+  /** Resolves as soon as a promoted server responds, or else when all servers that were reachable have responded. */
   function search(): Promise<Primary> {
     const awaited = new Set(servers.filter((server) => !unreachable.has(server)))
     const failures = new Map<Candidate, unknown>()
@@ -97,6 +100,7 @@ function createPrimaryFinder(
         const isCurrent = best.timeline >= lastTimeline || responses === servers.length
         if (isPromoted || (isCurrent && awaited.size === 0)) resolve(best)
       }
+      // The rejection has no effect if a primary was found.
       Promise.all(servers.map(checkServer)).then(
         () => reject(noPrimaryError(servers, failures)),
         reject,

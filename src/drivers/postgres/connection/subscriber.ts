@@ -1,6 +1,13 @@
 /**
  * Receives the notifications of all channels over one connection, which is replaced when it is lost. Where notifications do
  * not arrive, each listener's `missed` is called at intervals, which makes it poll.
+ *
+ * The subscriber is in one of four states:
+ * - Disconnected: `#current` is unset. The first listener connects, and after a failure `#retryTimer` does.
+ * - Testing: `#current` leads through a proxy, which may drop notifications. Listeners poll until a test notification
+ *   arrives.
+ * - Listening: `#active` is set, and has a `LISTEN` for each channel of `#listeners`.
+ * - Polling: the test has failed, so the connection was closed, and `#pollTimer` runs from then on.
  */
 
 import { describeError } from '../../../core/errors/describe-error.ts'
@@ -62,7 +69,9 @@ export class Subscriber {
   #isEnded = false
   /** Notifications may have been missed, so listeners must poll once after the next `LISTEN`. */
   #hasGap = false
+  /** Whether the node has run a statement since `#staysIdle` last asked. */
   #wasUsed = false
+  /** The reconnect of an idle node, which waits until the database is in use again. */
   #onNextStatement: (() => void) | undefined
   readonly #deferred: DeferredNotifications
   readonly #connect: OpenOnce<void>

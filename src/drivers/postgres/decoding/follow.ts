@@ -38,6 +38,7 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
   const slot = `holdfast_${digest(`${await selectValue('current_database()')} ${table} ${listener.outbox}`)}`
   const selectFromSlot = (value: string) =>
     selectValue(`select ${value} from pg_replication_slots where slot_name = $1`, slot)
+  // A former follower of this outbox may still have the slot.
   await selectFromSlot('pg_terminate_backend(active_pid, 2000)')
   if (listener.signal.aborted) return
 
@@ -45,6 +46,7 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
   const waitOptions = { signal: ended.signal, background: true }
   const onError = (error: unknown): void => ended.abort(error)
   const wakes = notifier(timers)
+  /** Rows from the stream whose transactions are not yet visible, in the order of their commits. */
   const held: { readonly xid: number; readonly seq: string }[] = []
   let xid = 0
 
@@ -62,6 +64,7 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
       if (held.length === 0) await wakes.wait(waitOptions)
       ended.signal.throwIfAborted()
       const isVisible = parseSnapshot(await selectValue('pg_current_snapshot()'))
+      // Rows are reported in order, so those behind an invisible one wait for it.
       const count = held.findIndex((row) => !isVisible(row.xid))
       if (count === 0) await sleep(timers, exponentialMs(pollBackoff, round), waitOptions)
       else if (!ended.signal.aborted) {
@@ -78,11 +81,9 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
     onStart: () => void reportCommits().catch(onError),
     onChange(change) {
       xid = change.xid ?? xid
-      if (
-        change.new?.outbox !== listener.outbox ||
-        (change.relation?.relationOid ?? 0) >>> 0 !== table
-      )
-        return
+      // The library reads the table's oid as a signed number.
+      const isOutboxTable = (change.relation?.relationOid ?? 0) >>> 0 === table
+      if (!isOutboxTable || change.new?.outbox !== listener.outbox) return
       held.push({ xid, seq: String(change.new.seq) })
       if (held.length <= heldMax) wakes.notify()
       else onError(new LimitExceededError(`${heldMax} rows wait to become visible`))

@@ -1,5 +1,9 @@
 /**
  * One call of `holdfast_job_exchange_batch`, or of its shortcut `holdfast_job_append`: the arguments, and the result of each request.
+ *
+ * An exchange is a worker's round trip for one job name. It can apply writes, run maintenance (`tends`), lease jobs
+ * (`take`) and count the jobs of each group (`survey`). The tuple types below mirror the JSON that
+ * `../routines/jobs.sql` builds, so both must change together.
  */
 import {
   type JobWrite,

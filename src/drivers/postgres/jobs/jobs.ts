@@ -1,5 +1,12 @@
 /**
  * Jobs and workflow runs in Postgres. Each call is one statement and one commit.
+ *
+ * The logic is in the functions of `../routines/jobs.sql`. This file picks the statement, and notifies workers
+ * afterwards. Two hot paths have cheaper functions: `ADD_NEW` for plain jobs that are expected to be new, and `APPEND`
+ * for an exchange that only adds one journal entry.
+ *
+ * A notification may be left to the background only if workers are polling anyway, because this process may exit as
+ * soon as its call resolves. `notifier.ts` and `../connection/notification-sender.ts` decide that.
  */
 
 import { ConfigurationError, isHoldfastError } from '../../../core/errors/errors.ts'
@@ -151,7 +158,9 @@ export function postgresJobs(
 ): JobStore & { close(): Promise<void> } {
   const { namespace, observer } = context
   const notifier = createJobNotifier(connection, context.runtime)
+  /** The kind that this process has declared for each name. */
   const kinds = new Map<string, JobKind>()
+  /** Whether the schema was found up to date at startup, which saves its check. */
   let isUpToDate = state.wasUpToDate(postgresJobSchema)
   const ensureTables = openOnce(async () => {
     if (!isUpToDate) await ensureSchema(context, database, postgresJobSchema)
@@ -161,8 +170,9 @@ export function postgresJobs(
   function getScope(name: string): string {
     const cached = scopes.get(name)
     if (cached !== undefined) return cached
-    scopes.set(name, toJobScope(namespace, name))
-    return getScope(name)
+    const scope = toJobScope(namespace, name)
+    scopes.set(name, scope)
+    return scope
   }
 
   /** Runs a statement. If the database was emptied, it recreates the tables and tries again. */
@@ -187,6 +197,7 @@ export function postgresJobs(
 
   const { clock } = context.runtime
   const beginScan = createScanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
+  /** Identifies the table of the last declaration, for comparison with the one that a user's transaction writes to. */
   let location: string | undefined
   const countJobs = createJobCounter(query, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
@@ -220,7 +231,8 @@ export function postgresJobs(
   let slowAddsLeft = 0
   const batch: JobBatchStore = {
     async add(jobs, { waitsForLocks = false } = {}) {
-      const expectsNew = --slowAddsLeft < 0 && !waitsForLocks && jobs.every(isPlainJob)
+      slowAddsLeft -= 1
+      const expectsNew = slowAddsLeft < 0 && !waitsForLocks && jobs.every(isPlainJob)
       const values = [encodeJobs(getScope, jobs), ...(expectsNew ? [] : [waitsForLocks])]
       const [plainSql, notifyingSql] = expectsNew
         ? [ADD_NEW, ADD_NEW_AND_NOTIFY]
@@ -231,7 +243,9 @@ export function postgresJobs(
       const [row] = await (areFrequent
         ? query(plainSql, values)
         : query(notifyingSql, [...values, payloads]))
+      // The result lists only the jobs that were not added.
       if (expectsNew && row?.result !== '[]') slowAddsLeft = addsAfterConflict
+      // `notified` is null if the statement has left the notification to this process: see `notifyAtCommit`.
       if (areFrequent) await notifier.ensure(scopes.map((scope) => [scope, 'ready']))
       else if (row?.notified == null) await notifier.sender.ensure(payloads)
       else notifier.sender.recordCall()
@@ -240,6 +254,7 @@ export function postgresJobs(
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
       const appendValues = toAppendValues(getScope, requests)
       const appended = appendValues && (await query(APPEND, appendValues))[0]?.result
+      // If the shortcut has not applied the write, the full exchange decides.
       if (appended != null) return [parseAppendResult(appended)]
       const results = await exchangeUnlessPaused(requests, getScope, async (allowed, checked) => {
         const call = new ExchangeCall(getScope, allowed, waitsForLocks, beginScan)
@@ -258,7 +273,10 @@ export function postgresJobs(
         const { written, isUndeclared, hasBacklog } = results[index] as PostgresExchangeResult
         if (hasBacklog) notifier.onBacklog(getScope(name))
         const notifications = possibleNotifications(exchange.writes, written)
-        if (wakesWorkers(notifications) && exchange.writes.some(({ lease }) => lease === undefined))
+        // A write without a lease comes from a client, which may exit at once. A worker stays to send in the background.
+        const mustWait =
+          wakesWorkers(notifications) && exchange.writes.some(({ lease }) => lease === undefined)
+        if (mustWait)
           for (const kind of notifications) clientNotifications.push([getScope(name), kind])
         else if (notifications.size > 0) notifier.send(getScope(name), notifications)
         // A failure here must not lose the results of the exchange. The next request for group counts tries again.
@@ -293,6 +311,7 @@ export function postgresJobs(
     },
     ...withSingleName(batch),
     lastLocation: () => location,
+    // The caller runs the yielded statement in the user's transaction. Workers must be woken when that ends.
     *addIn(name, job, waitFor, onWritten) {
       const jobs = [{ name, job }]
       const jobsJson = encodeJobs(getScope, jobs, true)

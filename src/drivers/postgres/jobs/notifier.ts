@@ -58,6 +58,7 @@ export function createJobNotifier(
   const sender = createNotificationSender(connection, runtime, jobChannel)
   const digests = new Map<string, string>()
   const lastAddAtMs = new Map<string, number>()
+  /** The scopes whose notifications go to `postponed` until the current pause ends. A pause runs while this has any. */
   const backlogged = new Set<string>()
   const postponed = new Set<string>()
   let unsubscribe: (() => void) | undefined

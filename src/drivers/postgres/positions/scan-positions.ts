@@ -1,6 +1,11 @@
 /**
  * Decides when the scans of one table need positions, and remembers them between statements.
  * `holdfast_queue_locate` in `../routines/queues.sql` says what a position is.
+ *
+ * While an old transaction is open, Postgres keeps the dead versions of rows, and a scan from the front of an index
+ * must step over more and more of them. A position lets the next scan start behind them. It may advance only past times
+ * at which no transaction can still commit a row, which the `Horizon` states. `watchHorizon` detects such a transaction
+ * and computes the horizon; `createScanPositions` keeps a position for each job name or queue.
  */
 import type { Clock } from '../../../core/runtime/clock.ts'
 import type { PostgresConnection } from '../client.ts'
@@ -42,13 +47,15 @@ export function createScanPositions(getHorizon: GetHorizon, clock: Clock): Begin
       return undefined
     }
     const startMs = clock.monotonicMs()
+    /** The entries that this statement continues from. They keep their expiry; any other position starts a new entry. */
     const used: typeof entries = new Map()
     return {
       argumentFor(key) {
         const entry = entries.get(key)
         if (entry === undefined || entry.expiresAtMs <= startMs) return horizon
         used.set(key, entry)
-        const isBusy = ++entry.scans >= busy.scans && startMs - entry.usedAtMs < busy.withinMs
+        entry.scans += 1
+        const isBusy = entry.scans >= busy.scans && startMs - entry.usedAtMs < busy.withinMs
         entry.usedAtMs = startMs
         return { ...horizon, position: entry.position, isBusy }
       },
@@ -126,6 +133,7 @@ export function watchHorizon(
   const statement = checkStatement(table)
   let horizon: Horizon | undefined
   let calls = 0
+  /** Infinite while a check is in flight, and for good after one that can never succeed. */
   let checkedAtMs = Number.NEGATIVE_INFINITY
   /** The next transaction id at recent checks, oldest first. */
   let samples: { readonly atMs: number; readonly xid: number }[] = []
@@ -152,6 +160,7 @@ export function watchHorizon(
   async function check(atMs: number): Promise<void> {
     calls = 0
     checkedAtMs = Number.POSITIVE_INFINITY
+    // A snapshot that is older than the next transaction id of a second ago has been open for at least that long.
     const old = samples.findLast((sample) => sample.atMs <= atMs - heldAfterMs)
     try {
       const values = [old === undefined ? null : String(old.xid % 2 ** 32)]

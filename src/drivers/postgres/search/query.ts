@@ -1,6 +1,15 @@
 /**
  * The statement of one search of a shard. A prefix, or a range beside other conditions, first asks for counts, so that the
  * plan does not depend on the planner's estimates.
+ *
+ * A search takes up to three statements: `expandPrefixes` looks up the words of each prefix, `chooseRange` counts the
+ * numbers in each range, and the last one (`answerSql`) finds, scores, sorts and counts the matches.
+ *
+ * All shards share the tables, so each document key and each indexed term begins with the shard's id. Of a document,
+ * `terms` is the array in the GIN index, `words` the text in which phrases and prefixes are checked, `repeats` the
+ * counts of repeated words, and `fields` the sorted values of each field.
+ *
+ * Parameters are numbered in the order of the calls of `bind`.
  */
 import type {
   FieldValue,
@@ -95,19 +104,24 @@ function termsSql(id: string, condition: TextCondition, bind: Bind): string {
   const isAny = typeof condition !== 'string' && 'any' in condition
   const terms = parts.filter((part) => typeof part === 'string').map((term) => id + term)
   const nested = parts.filter((part) => typeof part !== 'string')
-  return `(${[
-    ...(terms.length > 0
-      ? [`terms ${isAny ? '&&' : '@>'} (select ${bind(terms, 'text::text[]')})`]
-      : []),
-    ...nested.map((part) => termsSql(id, part, bind)),
-  ].join(isAny ? ' or ' : ' and ')})`
+  const conditions: string[] = []
+  if (terms.length > 0)
+    conditions.push(`terms ${isAny ? '&&' : '@>'} (select ${bind(terms, 'text::text[]')})`)
+  for (const part of nested) conditions.push(termsSql(id, part, bind))
+  return `(${conditions.join(isAny ? ' or ' : ' and ')})`
 }
 
+/** Checks one term in a row, without the index. */
 const hasTermSql = (id: string, term: string, bind: Bind): string =>
   isPhrase(term) || isPrefix(term)
     ? `strpos(' ' || words || ' ' collate "C", ${bind(substringOf(term), 'text')}) > 0`
     : `${bind(id + term, 'text')} = any(terms)`
 
+/**
+ * The condition of the matches. Indexes find the candidates, and the rest of the query is checked in their rows.
+ * @param terms What the GIN index can decide.
+ * @param range The range that is looked up in the table of numbers.
+ */
 function matchesSql(
   id: string,
   query: ShardQuery,
@@ -118,16 +132,17 @@ function matchesSql(
   const rangeCheck = ([field, min, max]: Range): string =>
     `jsonb_path_exists(fields -> ${bind(field, 'text')}, '$[*] ? (@ >= $min && @ <= $max)',
       ${bind(JSON.stringify({ min, max }), 'text')}::jsonb)`
-  return [
-    ...(range ? [`key = any(array(select n.key from ${inRange(range, bind)}))`] : []),
-    ...(range && terms === undefined ? [] : [termsSql(id, terms ?? anyTerm, bind)]),
-    ...query.ranges.filter((other) => other !== range).map(rangeCheck),
-    ...checkedConditions(query).map((part) =>
-      conditionSql(part, (term) => hasTermSql(id, term, bind)),
-    ),
-  ].join(' and ')
+  const conditions: string[] = []
+  if (range) conditions.push(`key = any(array(select n.key from ${inRange(range, bind)}))`)
+  // Without any indexed condition, the term that every document has confines the scan to this shard.
+  if (terms !== undefined || !range) conditions.push(termsSql(id, terms ?? anyTerm, bind))
+  for (const other of query.ranges) if (other !== range) conditions.push(rangeCheck(other))
+  for (const part of checkedConditions(query))
+    conditions.push(conditionSql(part, (term) => hasTermSql(id, term, bind)))
+  return conditions.join(' and ')
 }
 
+/** BM25: each word adds `weight / (1 + norm / count)`, where `norm` grows with the document's length. */
 function scoreSql(id: string, query: ShardQuery, bind: Bind): string {
   const { words, optionalWords = [], ranking } = query
   if (words.length + optionalWords.length === 0) return '0::float8'
@@ -146,7 +161,11 @@ function scoreSql(id: string, query: ShardQuery, bind: Bind): string {
   return parts.join(' + ')
 }
 
+/**
+ * One JSON object with the number of matches, their facets, and the best hits. Only these hits have their bodies read.
+ */
 function answerSql(id: string, query: ShardQuery, matches: string, bind: Bind): string {
+  // A field with several values sorts by its smallest, or in descending order by its largest.
   const keys = (query.sort ?? []).map(({ field, isNumeric, isDescending }, at) => {
     const value = `(fields -> ${bind(field, 'text')} ->> ${isDescending ? -1 : 0})`
     return `, ${value}${isNumeric ? '::float8' : ' collate "C"'} as sort${at}`

@@ -2,6 +2,10 @@
  * Scans a dead-letter queue. AMQP cannot peek at messages, and a quorum queue counts each requeue against its delivery limit.
  * The scan therefore replaces each remaining message with a copy at the tail, so a full scan preserves the order. In a classic
  * queue it requeues the messages.
+ *
+ * The scan takes the letters in batches, and only as many as the queue had at its start, so it never reaches its own
+ * copies. A letter is acknowledged only after the visitor or a copy has stored it elsewhere. Whatever is unacknowledged
+ * when the channel closes returns to the queue, so a failure can duplicate a letter but not lose it.
  */
 import { createHash } from 'node:crypto'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -59,9 +63,11 @@ export async function scanDeadLetters(
   if (writes || !isClassic) await requirePublishing(broker)
   const read = letterReader(runtime.clock.wallMs())
   const channel = await broker.openChannel()
+  /** The letters of the current batch that may be acknowledged. */
   const finished: AmqpMessage[] = []
 
   async function handle(letter: ScannedLetter, isDuplicate: boolean): Promise<void> {
+    // A dead-letter queue that several queues share has letters that are not this queue's. They are kept unvisited.
     const isForeign =
       existing?.deadLetterQueue !== undefined &&
       ready !== undefined &&
@@ -171,9 +177,11 @@ function letterReader(nowMs: number): (raw: AmqpMessage) => ScannedLetter {
     const received = decodeMessage(restoreRouting(raw), nowMs, () => deriveId(raw))
     const { envelope, message } = received
     const recorded = envelope.headers ?? {}
+    // A letter that Holdfast wrote has a position. Any other has the `x-death` of RabbitMQ, or nothing.
     const [death] = recorded[deadLetterHeaders.position] ? [] : parseDeaths(raw.properties.headers)
     const diedMs = Number(death?.time?.value) * 1_000 || (envelope.origin ? 0 : envelope.at)
     index = (index + 1) % 1_000_000
+    // A position is 14 digits of the time of death, and 6 that tell the letters of one millisecond apart.
     const position =
       recorded[deadLetterHeaders.position] ??
       `${Math.floor(diedMs)}`.padStart(14, '0') + `${index}`.padStart(6, '0')

@@ -1,5 +1,8 @@
 /**
  * One queue of the store: its declaration, its new messages, the copies of its retries and dead letters, and its figures.
+ *
+ * A delayed message waits in the delay queue of its step, a rounded delay, and expires from there into the ready queue.
+ * AMQP cannot list queues, so the steps in use are recorded with the settings, where `stats` finds them.
  */
 import type {
   Published,

@@ -44,6 +44,7 @@ export function createSettler(
   const { runtime, queue, outage, stopping, closed } = options
   const { clock, timers, random } = runtime
   const { retries = 'copy', deadLetters = 'copy' } = queue.existing ?? {}
+  /** Until when no copy of each kind is tried, because the server has refused one. */
   const refusedUntilMs = { dead: 0, now: 0, later: 0 }
 
   async function sendAck(delivery: PendingDelivery, kind: AckKind): Promise<Result> {
@@ -86,6 +87,10 @@ export function createSettler(
     })
   }
 
+  /**
+   * Tries to store the copy until one of four things happens: it is stored, the retry falls due and runs from memory,
+   * the consumer stops, or the channel closes, which requeues the original.
+   */
   async function move(delivery: PendingDelivery, first: RetryOrDead): Promise<Result> {
     const dueMs = clock.monotonicMs() + (first.outcome === 'retry' ? first.delayMs : 0)
     const leftMs = (): number => Math.max(0, Math.ceil(dueMs - clock.monotonicMs()))
@@ -109,6 +114,7 @@ export function createSettler(
     return 'lost'
   }
 
+  /** If the copy is not yet known to be durable (`lasting`), the original stays unacknowledged until it is. */
   function acknowledge(
     delivery: PendingDelivery,
     { lasting }: StoredMessage,

@@ -127,11 +127,13 @@ export function existingTopology(
       return leadsToExchange ? existingQueue(delayQueue) : delayedRoute(target, stepMs)
     },
     retry,
-    delayQueues: (steps) => [
-      ...(delayQueue === undefined ? [] : [delayQueue]),
-      ...(queue === undefined || delayQueue !== undefined ? [] : steps.map(toQueue.waiting)),
-      ...(exchange === undefined ? [] : steps.map(toExchange.waiting)),
-    ],
+    delayQueues(steps) {
+      const names: string[] = []
+      if (delayQueue !== undefined) names.push(delayQueue)
+      else if (queue !== undefined) names.push(...steps.map(toQueue.waiting))
+      if (exchange !== undefined) names.push(...steps.map(toExchange.waiting))
+      return names
+    },
   }
 }
 

@@ -2,6 +2,10 @@
  * Publishes with confirms: a message is stored once RabbitMQ has confirmed it. Calls are pipelined. The publisher has its own
  * connection, because a memory or disk alarm blocks it, and one channel for each exchange, because an error closes the
  * channel.
+ *
+ * A send stays pending on its channel until one of three things happens: RabbitMQ confirms it (`confirm-channel.ts`),
+ * the channel closes (`#settleUnconfirmed`), or it times out (`#rejectOverdue`). During an alarm nothing new is sent,
+ * so a send that fails then is known not to be stored.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -54,7 +58,7 @@ export class Publisher {
   readonly connection: Reconnecting<AmqpConnection>
   readonly #runtime: Runtime
   readonly #outages: Outages
-  /** By exchange. */
+  /** The channel for new messages to each exchange. A channel that is retired or closed is removed. */
   readonly #channels = new Map<string, Promise<ConfirmChannel>>()
   /** Includes retired channels that still wait for confirms. */
   readonly #open = new Set<ConfirmChannel>()
@@ -127,6 +131,7 @@ export class Publisher {
     })
     opened.on('unblocked', () => {
       this.#endAlarm()
+      // RabbitMQ reads nothing during an alarm, so the time for a confirm starts again.
       for (const publication of this.#pending())
         publication.sentMs = this.#runtime.clock.monotonicMs()
       publishing.recovered()
@@ -149,6 +154,7 @@ export class Publisher {
     this.#waiting.delete(wake)
   }
 
+  /** One timer serves all publications, and runs only while some are pending. */
   #watchTimeouts(): void {
     if (this.#isWatching) return
     this.#isWatching = true
@@ -199,7 +205,11 @@ export class Publisher {
     return opening
   }
 
-  /** RabbitMQ may have stored what came before the message that it refused, and has ignored what came after. */
+  /**
+   * Settles the publications of a channel that has closed. If RabbitMQ closed it because of one message, it may have
+   * stored those before that message, so their outcome is unknown. It has ignored those after it, so they are sent
+   * again or share its refusal. If no message can be blamed, every outcome is unknown.
+   */
   #settleUnconfirmed(
     failure: unknown,
     unconfirmed: readonly Publication[],
@@ -211,34 +221,35 @@ export class Publisher {
       this.#sizeLimit = { bytesMax, untilMs: this.#runtime.clock.monotonicMs() + sizeLimitTtlMs }
     const isExchangeError = isMissing(failure) || (isForbidden(failure) && !text.includes('topic '))
     const isCause = ({ target, message }: Publication, index: number): boolean => {
-      // A channel that has worked can have lost its permission or its exchange at any of them.
+      // A channel that has worked may have lost its exchange or its permission at any message, so only the last one is
+      // known to be refused.
       if (isExchangeError) return !hasConfirmed || index === unconfirmed.length - 1
       if (isForbidden(failure)) return text.includes(`topic '${target.routingKey}' in exchange`)
       return message.content.length > bytesMax
     }
-    const first = unconfirmed.findIndex(isCause)
+    const firstRefused = unconfirmed.findIndex(isCause)
     for (const [index, publication] of unconfirmed.entries()) {
-      if (first < 0 || index < first) {
-        const message = `RabbitMQ did not confirm a message: ${text || 'the connection was lost'}`
-        publication.reject(new OutcomeUnknownError(message, { cause: failure }))
-      } else if (isMissing(failure)) publication.resolve('missing')
-      else if (isForbidden(failure) && isCause(publication, index))
-        publication.reject(amqpError(failure))
-      else
-        this.send(publication.target, publication.message, publication).then(
-          publication.resolve,
-          publication.reject,
-        )
+      const { target, message, resolve, reject } = publication
+      const mayBeStored = firstRefused < 0 || index < firstRefused
+      if (mayBeStored) {
+        const summary = `RabbitMQ did not confirm a message: ${text || 'the connection was lost'}`
+        reject(new OutcomeUnknownError(summary, { cause: failure }))
+      } else if (isMissing(failure)) {
+        resolve('missing')
+      } else if (isForbidden(failure) && isCause(publication, index)) {
+        reject(amqpError(failure))
+      } else {
+        // For a message that is too large, this fails at once with the limit that was just learned.
+        this.send(target, message, publication).then(resolve, reject)
+      }
     }
   }
 
   #requireAccepted({ content }: EncodedMessage): void {
     if (this.#alarm !== undefined) throw new UnavailableError(this.#alarmText())
-    if (
-      content.length <= this.#sizeLimit.bytesMax ||
-      this.#runtime.clock.monotonicMs() > this.#sizeLimit.untilMs
-    )
-      return
+    if (content.length <= this.#sizeLimit.bytesMax) return
+    const isLimitOutdated = this.#runtime.clock.monotonicMs() > this.#sizeLimit.untilMs
+    if (isLimitOutdated) return
     throw new InvalidArgumentError(
       `the message has ${content.length} bytes; expected at most ${this.#sizeLimit.bytesMax}, the max_message_size of RabbitMQ`,
       { details: { bytes: content.length, bytesMax: this.#sizeLimit.bytesMax } },

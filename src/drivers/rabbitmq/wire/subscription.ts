@@ -1,6 +1,10 @@
 /**
  * A subscription to a queue, for the lifetime of one channel. AMQP does not confirm acknowledgements, so each tick's
  * acknowledgements are followed by a request whose response proves that they arrived.
+ *
+ * A prefetch count applies only to the AMQP consumers that are created after it is set. The total prefetch is therefore
+ * the sum over several consumers on the one channel: each increase adds a consumer, and the extra prefetch is taken
+ * back by cancelling its consumers. Any failure closes the channel, and the owner then opens a new subscription.
  */
 
 import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
@@ -33,8 +37,9 @@ export class Subscription {
   readonly #extras: Promise<string | undefined>[] = []
   readonly #confirmAcks: (ack: undefined) => Promise<boolean>
   #extraPrefetch = 0
-  /** Since the cancellation began. */
+  /** The settlements since `cancel` was called. After a burst of them, `close` gives the server time to store them. */
   #ackCount = 0
+  /** Messages that were delivered and are not yet settled. */
   #unacked = 0
   /** The time of the last delivery or acknowledgement. */
   #activeMs = Number.NEGATIVE_INFINITY
@@ -71,6 +76,7 @@ export class Subscription {
       sizeMax: 1_000,
       inFlightMax: 4,
       send: async (acks) => {
+        // Any request with a response will do, and this one does not affect the existing consumers.
         const isConfirmed = await withTimeout(timers, channel.prefetch(1)).then(
           () => true,
           (error) => this.#fail(error),
@@ -159,7 +165,10 @@ export class Subscription {
     if (!this.#isClosed) await this.#closeNow()
   }
 
-  /** A prefetch count applies only to consumers created after it, so each increase needs a new consumer. */
+  /**
+   * Adds a consumer with this prefetch count.
+   * @returns Its tag, or `undefined` if the subscription has failed.
+   */
   async #consume(count: number): Promise<string | undefined> {
     const { timers, clock } = this.#runtime
     try {

@@ -3,6 +3,10 @@
  * changed keys. A value starts with its expiry in server time, so a hit is a plain `GET` or `MGET` and needs no script.
  *
  * In a Redis Cluster each key has its own slot, so a change is written first and logged in a second call.
+ *
+ * A reader that misses claims the key's lease, and its fill is stored only while the lease still has its token. Every
+ * put, drop and take deletes the lease, so a value that was loaded before such a change is never stored after it.
+ * Watchers read the stream of changed keys to evict their near copies.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../../core/errors/errors.ts'
@@ -39,7 +43,12 @@ const capabilities: CacheCapabilities = {
   revives: 'on-failover-or-restart',
 }
 
-/** In these three, KEYS has the value and the lease of each entry. */
+/**
+ * In `CLAIM`, `FILL`, `RELEASE` and `STORE`, KEYS has the value and the lease of each entry.
+ *
+ * ARGV has a token, and then for each entry the TTL of the lease and the remaining time at which a value counts as
+ * stale. Returns each value, its remaining time, and 1 if the lease was granted.
+ */
 const CLAIM = `
 local stored, answers = redis.call('MGET', unpack(KEYS)), {}
 for at = 2, #KEYS, 2 do
@@ -49,6 +58,7 @@ for at = 2, #KEYS, 2 do
   answers[at / 2] = {value, left, given and 1 or 0}
 end
 return answers`
+/** ARGV has the token, the text, the TTL and `needsValue` of each entry. Returns 1 for each that was stored. */
 const FILL = `
 local time, leases, filled, ended = redis.call('TIME'), {}, {}, {}
 for at = 2, #KEYS, 2 do leases[at / 2] = KEYS[at] end
@@ -64,6 +74,7 @@ for at = 2, #KEYS, 2 do
 end
 if #ended > 0 then redis.call('DEL', unpack(ended)) end
 return filled`
+/** ARGV has the token of each entry. */
 const RELEASE = `
 for at = 2, #KEYS, 2 do
   if redis.call('GET', KEYS[at]) == ARGV[at / 2] then redis.call('DEL', KEYS[at]) end
@@ -286,6 +297,7 @@ export function redisCache(
         )
         const [first, ...later] = reply as readonly LogEntry[]
         const keys = later.flatMap(([, fields]) => JSON.parse(fields[1]) as string[])
+        // If the entry at the watcher's position is gone, later ones may be missing too, so all keys count as changed.
         if (first?.[0] === after) return { position: later.at(-1)?.[0] ?? after, keys }
       }
       const position = await connection.script(

@@ -54,6 +54,12 @@ function createRoutedConnection(
   let subscriber: Subscriber | undefined
   let isClosed = false
 
+  /**
+   * Sends a call to the primary of its key, and sends it again as long as it is known not to have run:
+   * - While the slot migrates, it waits.
+   * - After `MOVED`, or while the slot has no primary, it refreshes the slot map.
+   * - After any other refusal it also refreshes the map, but gives up unless the slot has a new primary.
+   */
   async function sendToPrimary(
     key: string,
     send: (primary: RedisConnection) => Promise<unknown>,
@@ -66,7 +72,8 @@ function createRoutedConnection(
         if (primary) return await send(connectionTo(primary))
       } catch (error) {
         cause = error
-        if (outcomeOf(error) !== 'not-applied' && !isMoved(error) && !isMigrating(error)) {
+        const mayResend = outcomeOf(error) === 'not-applied' || isMoved(error) || isMigrating(error)
+        if (!mayResend) {
           // This call reports the failure. The refresh lets the next call find the new primary, if there is one.
           if (outcomeOf(error) === 'unknown') slots.refresh().catch(() => {})
           throw error
@@ -77,6 +84,7 @@ function createRoutedConnection(
       await sleep(timers, pauseMs)
       // No refresh is needed yet: the source server replies `MOVED` once the migration has finished.
       if (primary && isMigrating(cause)) continue
+      // Another call may have refreshed the map during the pause.
       if (slots.primaryOf(key) === primary) await slots.refresh()
       if (primary && !isMoved(cause) && slots.primaryOf(key) === primary) throw cause
     }

@@ -82,6 +82,7 @@ export function clusterRecords(
       const times = await connection.script(dueScript, keys, [limit + 1]).catch(onFailure)
       return ((times ?? []) as readonly number[]).map((inMs) => ({ bucket, inMs }))
     })
+    // Each bucket is then asked for as many records as it has among the earliest `limit` that are due.
     const soonest = (await Promise.all(dueTimes)).flat().sort((a, b) => a.inMs - b.inMs)
     const due = soonest.slice(0, limit).filter(({ inMs }) => inMs <= 0)
     const takes = [...new Set(due.map(({ bucket }) => bucket))].map(async (bucket) => {
@@ -93,11 +94,14 @@ export function clusterRecords(
       ] as const
     })
     const taken = new Map(await Promise.all(takes))
+    // The records are returned in the order of their due times, across the buckets.
     const records = due.flatMap(({ bucket }) => taken.get(bucket)?.rest.shift() ?? [])
     const outage = connection.outages('the search for due records in the Redis Cluster')
     if (failures.length === 0) outage.recovered()
     else if (records.length === 0) throw failures.at(-1)
     else outage.failed(failures[0])
+    // The next call is due at the earliest of a retry, the next record of a bucket that was not asked, and that of one
+    // that was.
     const nextInMs = Math.min(
       failures.length > 0 ? retryMs : Number.POSITIVE_INFINITY,
       soonest.find(({ bucket }) => !taken.has(bucket))?.inMs ?? Number.POSITIVE_INFINITY,
@@ -185,6 +189,8 @@ async function listAcrossBuckets<Item extends { readonly key: string }>(
   const fetched = (
     await Promise.all(buckets.map(({ store }) => readChunk(store, page.after)))
   ).flat()
+  // Descending, so that `pop` gives the smallest key. When the last key of a full chunk is taken, its bucket is read
+  // further.
   const sort = () => fetched.sort((a, b) => Buffer.compare(b.order, a.order))
   const records: Item[] = []
   for (let next = sort().pop(); next !== undefined; next = fetched.pop()) {

@@ -1,5 +1,10 @@
 /**
  * Encodes the arguments of the Lua scripts for jobs, and parses their replies.
+ *
+ * The first argument of a script is one JSON text with all requests. Large strings follow as arguments of their own, so
+ * that Lua never decodes or copies them. The names and tuple positions here must agree with the add scripts,
+ * `exchange-script.ts` and `prelude.ts`. JSON's `null` is true in Lua, so an absent value is `undefined` in an object
+ * and `false` in a tuple.
  */
 import type {
   Exchange,

@@ -1,6 +1,17 @@
 /**
  * The script that runs the exchanges of many job names. ARGV holds the requests as JSON, followed by the large strings, which
  * requests refer to by index. The script runs even when Redis is out of memory, because it is what drains a backlog.
+ *
+ * For each name, `forName` at the end of this file runs four steps in order: apply the writes, do the maintenance,
+ * lease jobs, and count the jobs of each group. The script is assembled from one text for each step. `encoding.ts`
+ * builds the requests and parses the replies.
+ *
+ * `prelude.ts` describes the keys, and defines `base`, `now`, the fields of a job's row and the helpers used here. Its
+ * `put` and `move` only buffer their changes to sorted sets, so a step must call `flush` before it reads one that an
+ * earlier step may have changed.
+ *
+ * The Lua text is sent to Redis with its comments, and the script's digest covers them. Longer explanations therefore
+ * stand outside it.
  */
 import {
   maintenanceBatchMax,
@@ -33,6 +44,17 @@ local function nameFields()
 end
 `
 
+/**
+ * `write` applies the writes of one request, and publishes each kind of notification once. For each write `w`,
+ * `writeOne` reads the job, and `outcomeOf` checks the write's conditions without changing anything:
+ * - `repeated`: the job already has the write's receipt or entry key, so this is a retry.
+ * - `refused`: the lease, status or state is not the expected one, or the job that a successor replaces has changed.
+ * - `behind`: the journal has another length than the writer has seen.
+ * - `applied`: `apply` then changes the journal, output and tags, moves the job, and saves its row.
+ *
+ * `takeKey` gives a retried job its unique key again, unless another job holds it. `addSuccessor` creates a job under
+ * the id of one that the same write has deleted.
+ */
 const writeFunctions = `
 local function outcomeOf(w, job)
   if w.receipt and w.receipt == job[RECEIPT] then return 'repeated' end
@@ -153,6 +175,11 @@ const maintainedMax = 2 * maintenanceBatchMax
 /** How many members of `tags` one sweep checks. */
 const tagSweepSizeMax = 500
 
+/**
+ * `maintain` handles a batch of the due jobs of each state, as `actionWhenDue` lists, and deletes expired rates. It
+ * returns the ended children that must be reported again, the next due time, and whether delayed jobs or stale tags
+ * remain.
+ */
 const maintenanceFunctions = `
 -- Only a report copies a job's values. Promotion leaves them alone, and long journals are freed in the background.
 local maintained, reportedBytes = 0, 0
@@ -305,6 +332,9 @@ local function lease(take, nameKey)
 end
 `
 
+/**
+ * `survey` counts the waiting and running jobs of the next groups, from which a worker with limits computes its shares.
+ */
 const groupCountsFunction = `
 local function survey(asked)
   local name, found = nameFields(), {}

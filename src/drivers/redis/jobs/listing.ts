@@ -145,6 +145,7 @@ export async function listJobs(runScript: RunScript, page: JobPage): Promise<Job
   if (statusCount === 0 || taggedCount === 0) return { jobs: [] }
   if (statusCount <= taggedCount) return scanStatus(runScript, page)
   if (taggedCount < scannedMax) return scanTag(runScript, page, { name: rarestTag, fromMs, toMs })
+  // Both sets are large. One page of the status scan shows how many of its jobs match, and so which scan is cheaper.
   const sample = await scanStatus(runScript, page)
   const fillsPageSooner = sample.jobs.length * taggedCount >= limit * scannedMax
   if (fillsPageSooner || sample.next === undefined) return sample
@@ -181,9 +182,11 @@ interface TagScan {
 
 function comparePositions(a: JobPosition, b: JobPosition): number {
   if (a.changedAtMs !== b.changedAtMs) return a.changedAtMs - b.changedAtMs
-  return a.id === b.id ? 0 : utf8SortKey(a.id) < utf8SortKey(b.id) ? -1 : 1
+  if (a.id === b.id) return 0
+  return utf8SortKey(a.id) < utf8SortKey(b.id) ? -1 : 1
 }
 
+/** Scans all jobs with the tag, keeps the positions of those that sort first, and then reads only these jobs. */
 async function scanTag(runScript: RunScript, page: JobPage, scan: TagScan): Promise<JobListing> {
   const { status, isNewestFirst, limit } = page
   const compare = (a: JobPosition, b: JobPosition): number =>

@@ -37,6 +37,10 @@ call('HSET', KEYS[1], 'pausedUntil', integerText(math.max(stored, now + ARGV[1])
  *
  * If all jobs are plain, the request holds only their ids and the index of the first input. The result lists the jobs that
  * were not added.
+ *
+ * Each job has one of four outcomes, which are tried in this order. It has `joined` the job that holds its unique key.
+ * It is `debounced`, and replaces the input of the delayed job with its debounce key. It `exists`, because an unexpired
+ * job has its id. Otherwise it is added. In the script, `given[N]` is the Nth field of the list above, counted from 1.
  */
 export const addScript: string = inlineFields(`${basics}${addPlain}
 local requests = decode(ARGV[1])

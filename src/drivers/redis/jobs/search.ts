@@ -43,6 +43,7 @@ return count`
 /** `left` is the number of index entries after `cursor`. */
 type ScanReply = [found: [id: string, created: string][], left: number, cursor: string]
 
+/** The cursor is the name of the rarest tag, and the last id that was visited. */
 const tagScript = `${selection}
 if not cursor then
   local fewest = math.huge
@@ -60,6 +61,7 @@ for _, member in ipairs(call('ZRANGEBYLEX', base .. 'tags', '(' .. prefix .. cur
 end
 return { found, call('ZLEXCOUNT', base .. 'tags', '(' .. prefix .. cursor[2], bound), encode(cursor) }`
 
+/** The cursor has the time and id of the last job that was visited in each status. */
 const statusScript = `${selection}${rankFunction}
 local budget, left = ${scannedMax}, 0
 cursor = cursor or {}
@@ -87,6 +89,12 @@ const encodeFilter = ({ statuses, group, tags, fromMs, toMs }: StoredJobFilter) 
   fromMs,
   toMs,
 ]
+
+function compareCreation(a: CreationPosition, b: CreationPosition): number {
+  if (a.createdAtMs !== b.createdAtMs) return a.createdAtMs - b.createdAtMs
+  if (a.id === b.id) return 0
+  return utf8SortKey(a.id) < utf8SortKey(b.id) ? -1 : 1
+}
 
 export function redisJobSearch(scriptsOf: (name: string) => RunScript): JobSearch {
   /** Yields a job again if its status has changed. */
@@ -123,9 +131,7 @@ export function redisJobSearch(scriptsOf: (name: string) => RunScript): JobSearc
     async byCreation(name, page) {
       const { start, limit, isNewestFirst } = page
       const compare = (a: CreationPosition, b: CreationPosition): number =>
-        (isNewestFirst ? -1 : 1) *
-        (a.createdAtMs - b.createdAtMs ||
-          (a.id === b.id ? 0 : utf8SortKey(a.id) < utf8SortKey(b.id) ? -1 : 1))
+        (isNewestFirst ? -1 : 1) * compareCreation(a, b)
       const kept = new Map<string, CreationPosition>()
       const sorted = () => [...kept.values()].sort(compare)
       for await (const found of scan(name, page)) {

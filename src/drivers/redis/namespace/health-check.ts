@@ -46,6 +46,7 @@ export function createHealthCheck(
   let reportsLoss = true
   let rounds = 0
   let primaryCount = 0
+  /** Set from the detection of a loss until `restore` has succeeded, so that the loss is reported once. */
   let isLost = false
   let isStopped = false
 
@@ -69,7 +70,8 @@ export function createHealthCheck(
     const reply = await connection.script(checkScript, [key], [random.id('probe')])
     const [id, count, isFull] = reply as [string, number, number]
     const previous = lastProbes.get(key)
-    if (previous && (previous.id !== id || previous.count >= count) && !isLost && !isStopped) {
+    const hasLostData = previous !== undefined && (previous.id !== id || previous.count >= count)
+    if (hasLostData && !isLost && !isStopped) {
       isLost = true
       if (reportsLoss) observer.event('storeEmptied', { driver: 'redis', namespace })
     }

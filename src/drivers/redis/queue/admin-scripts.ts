@@ -1,5 +1,12 @@
 /**
  * The admin scripts for queues in Redis. A script blocks the server, so each handles a bounded number of messages.
+ *
+ * `scripts.ts` describes the keys. A segment is a part of the queue that can be listed: `urgent`, `ready`, `due`,
+ * `delayed`, `blocked`, `dead`, `in-flight` (held by a live consumer) or `abandoned` (held by an expired one).
+ *
+ * A parked key has one dead letter that failed, its head, and behind it those that never had an attempt. Discarding the
+ * head by id unparks the key and restores the others. Redriving any letter of a parked key also redrives its head and
+ * all later ones, so that their order is kept.
  */
 import { largeMessages } from '../../shared/pull-consumer/large-messages.ts'
 import { matchesMax } from '../../shared/queue-admin/admin.ts'

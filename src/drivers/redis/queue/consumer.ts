@@ -89,7 +89,10 @@ export function redisConsumer(options: RedisConsumerOptions): PullSource {
   }
 }
 
-/** Most settlements acknowledge a message without a key. Those are sent as bare numbers and applied in one step. */
+/**
+ * Most settlements acknowledge a message without a key. Those are sent first, as their count and bare numbers, and are
+ * applied in one step. Each other settlement takes six arguments.
+ */
 function encodeSettlements(settlements: readonly SettledDelivery[]): (string | number)[] {
   const done: string[] = []
   const others: (string | number)[] = []

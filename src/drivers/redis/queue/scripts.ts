@@ -4,6 +4,17 @@
  * A message is stored once, in the hash `messages`, as `id NUL key NUL head NUL body`. All other keys refer to it by its
  * token: a counter in 12 hex digits, `u` (urgent) or `n` (normal), and the publish time. Tokens therefore sort in publish
  * order, and neither a retry nor a delivery copies a body.
+ *
+ * A message is in exactly one place: `ready`, `urgent`, `delayed`, `blocked`, `dead`, or the hash of the consumer that
+ * has it (`MINE`: delivery number → token, and `last`, the latest number). `ids` lists it while it is in one of the
+ * first four.
+ *
+ * Of the messages with one ordering key, only one is on its way at a time. The key is then `open` in `keys` (`ORDER`),
+ * and later messages are `blocked` until `release` lets the next one go. `park` turns all of them into dead letters
+ * instead, and so are new messages while the key stays parked.
+ *
+ * The Lua text is sent to Redis with its comments, and a script's digest covers them, so longer explanations stand
+ * before it.
  */
 import { largeMessages } from '../../shared/pull-consumer/large-messages.ts'
 import { allowOom } from '../server/out-of-memory.ts'
@@ -199,7 +210,16 @@ return table.concat(answers)`
  *
  * ARGV: consumer, ttlMs, how many to fetch, the number of the last delivery received, deliveries in flight, the count of plain
  * acknowledgements and their numbers; then for each other settlement its number, outcome, delayMs, counts, reason and parks.
- * The script is safe to repeat after a lost reply, because it returns the deliveries after the last received one again.
+ *
+ * 1. It returns `gone` if the server's view of the consumer does not fit the consumer's own.
+ * 2. It applies the settlements, and makes the delayed messages that are due ready.
+ * 3. It takes messages, urgent ones first. If the server's `last` delivery is beyond the one that the consumer has
+ *    received (`known`), a reply was lost, and it returns those deliveries again instead. That makes the script safe to
+ *    repeat.
+ * 4. It renews the lease, and decides who polls next: `alarm` makes one idle consumer do that for all.
+ *
+ * @returns The messages, their attempts, the delay until the next poll or -1, and an expired consumer to requeue, if
+ * any.
  */
 export const exchangeScript: string = allowOom(`${prelude}
 local me, ttlMs, take, known = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])

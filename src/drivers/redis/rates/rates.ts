@@ -1,6 +1,18 @@
 /**
  * `RateStore` on Redis. Each limit is a short string that expires when the limit has fully refilled. All limits of a namespace
  * share one cluster slot, because a request may cover several.
+ *
+ * There are two scripts: `takeScript` checks and charges limits, and `stepsScript` does everything else. The Lua text
+ * is sent to Redis with its comments, so the explanations stand before each script.
+ *
+ * A limit is stored as `time:used:previous:everyMs`, after one zero for a window or two for a bucket. A value without
+ * zeros does not say which it is, so the scripts infer that from its numbers. In a window, `used` counts the calls of
+ * the current window and `previous` those of the one before. In a bucket, `used` is the missing tokens times `everyMs`,
+ * so that it stays an integer and falls by `count` in each millisecond.
+ *
+ * A limit's settings can change between two calls, as in a rolling deploy. If converting the stored value to the new
+ * settings loses information, the old value is kept under the limit's saved key until it expires. Later calls read
+ * both, and take the larger.
  */
 
 import {
@@ -16,10 +28,17 @@ import type { RedisConnection } from '../client.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 
 /**
- * The script for refunds, resets, blocks and hit counters on Redis.
- * KEYS: the key of each step, and for a refund or `clear` also that of its saved value. ARGV[1]: the steps without their keys, as
- * one flat JSON list. A block holds its end. A counter holds its hits, or `hits:windowEnd` while it is frozen.
- * `refund` follows `refundRate` in `stored-rate.ts`. Returns the three numbers of each step in one flat list.
+ * Applies refunds, resets, blocks and the steps of hit counters.
+ *
+ * KEYS: the key of each step, and for a refund or `clear` also that of its saved value. ARGV[1]: a flat JSON list with
+ * the kind, duration, limit and amount of each step. Returns a flat list with the hits, the time to live, and the rest
+ * of a frozen window (or -1) of each step.
+ *
+ * - A block holds its end, and is only ever lengthened.
+ * - `refund` follows `refundRate` in `stored-rate.ts`. Its first branch is for a bucket, and its second for a window.
+ * - `count` keeps a counter, which holds its hits and expires with its window. `read` and `undo` add no hit, and `hit`
+ *   never penalizes. For the other kinds, a hit beyond the limit makes the counter last for `amount` instead. `double`
+ *   doubles that with each further hit. `freeze` stores `hits:windowEnd`, which no hit changes.
  */
 const stepsScript: ReturnType<typeof allowOom> = allowOom(`
 local call, format, max = redis.call, string.format, math.max
@@ -91,10 +110,15 @@ const capabilities: RateCapabilities = {
 }
 
 /**
- * KEYS: for each limit of each request, its key and those of its saved value and its block.
- * ARGV: for each request the number of its limits, then the algorithm, count,
- * everyMs, capacity and cost of each. A stored value is `time:used:previous:everyMs`, interpreted as in `stored-rate.ts`.
- * Leading zeros name its algorithm: one for a window, two for a bucket.
+ * Checks requests, each of which has one or more limits, and charges either all limits of a request or none.
+ *
+ * KEYS: for each limit of each request, its key and those of its saved value and its block. ARGV: for each request the
+ * number of its limits, then the algorithm, count, everyMs, capacity and cost of each. Returns the time and a flat
+ * list: for each request 1 if it is allowed, then `used:previous:blockedMs` for each of its limits.
+ *
+ * `present` converts a stored value to the present time and the caller's settings, as `stored-rate.ts` does. It returns
+ * `used`, `previous`, whether the value had the same period, and whether the conversion lost information. The first
+ * inner loop only reads and decides, and the second one writes.
  */
 const takeScript = allowOom(`
 local call = redis.call

@@ -69,6 +69,7 @@ export function followGroup(client: RedisClient, options: RedisConnectionOptions
     monitor(settings, others)
   }
 
+  /** Combines the views whenever one Sentinel has answered or failed, and publishes the result if it has changed. */
   function update(settings: SentinelSettings): void {
     const views = [...monitors.values()].flatMap(({ state }) => state.view ?? [])
     discover(settings, views)

@@ -51,6 +51,7 @@ function openPrimaryLink(
   let server: { readonly address: string; readonly link: Link } | undefined
   let isEnded = false
 
+  /** Runs at each change of the group. It replaces the server's link if the primary has moved. */
   function follow(): void {
     const { primary } = group.state()
     if (primary !== undefined && primary.address !== server?.address) {
@@ -76,6 +77,10 @@ function openPrimaryLink(
     return error ?? new UnavailableError('no Sentinel has named the Redis primary')
   }
 
+  /**
+   * A waiter runs `check` at each change of the group, and when the server's link becomes ready. The primary may move
+   * meanwhile, so the failure of a link that has been replaced is ignored.
+   */
   const ready = (): Promise<void> =>
     new Promise((resolve, reject) => {
       let awaited: Link | undefined

@@ -1,6 +1,10 @@
 /**
  * Sends commands over one link, and replaces the link when it fails, stops responding, or its server is demoted to a replica.
  * A managed failover moves the address, but leaves open connections on the old primary.
+ *
+ * New commands use `current`. A link that is replaced because of a failover stays in `links` until its commands have
+ * their replies, and is then ended. A link that is silent is ended at once, which fails its commands with an unknown
+ * outcome. Only a command that a replica has refused is ever sent again.
  */
 
 import { ClosedError, UnavailableError } from '../../../core/errors/errors.ts'
@@ -22,6 +26,7 @@ export interface CommandSender {
   send(args: readonly string[], recover?: Recover): Promise<unknown>
   /** Makes the next command open a new link. Commands in flight still get their replies. */
   reconnect(): void
+  /** Refuses new commands, and ends each link when its commands have their replies. */
   drain(): void
   close(): void
 }
@@ -36,6 +41,7 @@ export interface CommandSenderListener {
 interface LinkState {
   readonly link: Link
   inFlight: number
+  /** Counts the commands that have settled. `watchSilence` looks for a change. */
   replies: number
   silenceTimer: Timer | undefined
 }
@@ -61,6 +67,7 @@ export function createCommandSender(
   const links = new Set<LinkState>()
   let current: LinkState | undefined
   let reconnectPause: Promise<void> | undefined
+  /** The handshakes that have stalled in a row. */
   let stalls = 0
   let isClosed = false
 
@@ -141,6 +148,8 @@ export function createCommandSender(
       if (isDemoted(error) && retries < retriesMax) {
         return leaveReplica(state, error).then(() => send(args, recover, retries + 1))
       }
+      // Redis closes the connection after a value that is too long, which looks like a lost reply. The probe tells them
+      // apart.
       const probing = error.outcome === 'unknown' && !isClosed && sizeProbe.isTooLong(args)
       if (probing) {
         return probing

@@ -2,6 +2,10 @@
  * A link is one network connection to Redis, duplicated from the user's client. It sends each command at most once, queues
  * none, and does not keep the process alive. It reconnects only while a caller is waiting, because the clients' reconnect
  * timers would keep the process alive.
+ *
+ * A link is connecting, ready or closed. It returns from ready to connecting when the connection breaks, and the client
+ * then asks the retry strategy below: with a caller in `waiters` it tries again, and otherwise the link closes. Closed
+ * is final, so the owner must open a new link.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -118,6 +122,7 @@ export function openLink(client: LinkTarget, options: LinkOptions, listener?: Li
   const waiters = new Set<Waiter>()
   let isReady = false
   let isClosed = false
+  /** The client's last error, as the cause for callers that find the link closed or not ready. */
   let failure: unknown
   let stallTimer: Timer | undefined
   function closeWith(error: HoldfastError): void {

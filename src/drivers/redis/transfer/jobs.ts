@@ -113,7 +113,8 @@ function toItems(
 ): JobItem[] {
   const id = job[0]
   const row: JobRow = JSON.parse(job[1])
-  const expiresAtMs = row[0] === 'ended' ? Number(row[10]) : undefined
+  const { 0: state, 10: due } = row
+  const expiresAtMs = state === 'ended' ? Number(due) : undefined
   const isContinued = job.length === 2
   const [, entriesBefore = 0, outputsBefore = 0] = isContinued ? after : []
   const items: JobItem[] = isContinued ? [] : [toJobItem(job, row, holdsUniqueKey === 1)]
@@ -142,6 +143,7 @@ function toJobItem(reply: JobReply, row: JobRow, holdsUniqueKey: boolean): Store
   }
 }
 
+/** The fields are in the order of `JobRow`. A field that is unused before a used one is `false`. */
 function toJobRow(job: StoredJobItem): JobRow {
   const row = [
     job.state,
@@ -167,13 +169,17 @@ function toJobRow(job: StoredJobItem): JobRow {
   return job.tags === undefined ? row : [...row, job.tags]
 }
 
-/** Builds the arguments of `writeJobsScript`. */
+/** `index` is where its row stands in ARGV. Its input, meta, progress and result follow. */
+type EncodedJob = readonly [id: string, index: number, hasProgress: boolean, hasResult: boolean]
+/** Consecutive entries or output values of one job. The values stand in ARGV from `index` on, one for each of `keys`. */
+type EncodedPart = [id: string, type: string, position: number, index: number, keys: string[]]
+
+/** Builds the arguments of `writeJobsScript`: one JSON text that describes the page, and then the large strings. */
 function encodeItems(items: readonly JobItem[]): readonly string[] {
   const values = ['']
-  const jobs: (readonly [id: string, index: number, hasProgress: boolean, hasResult: boolean])[] =
-    []
-  const parts: [id: string, type: string, position: number, index: number, keys: string[]][] = []
-  let currentPart: (typeof parts)[number] | undefined
+  const jobs: EncodedJob[] = []
+  const parts: EncodedPart[] = []
+  let currentPart: EncodedPart | undefined
   for (const item of items) {
     if (item.type === 'job') {
       const { id, input, meta, progress, result } = item

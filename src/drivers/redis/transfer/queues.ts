@@ -4,6 +4,9 @@
  *
  * No key lists the tokens of a queue in order. The reader scans them all and keeps the next `tokensMax`, so a longer queue
  * takes several scans.
+ *
+ * `../queue/scripts.ts` describes the keys and the format of tokens and marks, which the scripts here read and write
+ * directly.
  */
 import type { Collection } from '../../../core/ports/transfer/collection.ts'
 import type { MessageItem, QueueItem } from '../../../core/ports/transfer/queue-items.ts'

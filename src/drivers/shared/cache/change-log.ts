@@ -69,6 +69,10 @@ export function followChangeLog(
       return { position, keys: [] }
     return log.changes(space, position)
   }
+  /**
+   * @returns The changed keys. After a failure, `polls` is told if there is one (`undefined`), and otherwise all keys
+   * count as changed.
+   */
   async function poll(): Promise<Changes['keys'] | undefined> {
     try {
       const changes = await awaitResponse(timers, responseTimeoutMs, readChanges(), () => {})

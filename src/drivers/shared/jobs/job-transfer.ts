@@ -117,6 +117,7 @@ async function readJobs(
   const rows = await tables.readJobs(name, cursor.job)
   const last = rows.at(-1)
   if (last === undefined) return { items: [] }
+  // The last job has made the page too large. If it has entries or output, they are left to the following pages.
   const isFull = Number(last.items) >= pageItemsMax || Number(last.bytes) >= pageBytesMax
   const isSplit = isFull && Number(last.entries) + Number(last.outputs) > 0 && !isSet(last.expired)
   const live = rows.filter((row) => !isSet(row.expired))
@@ -148,6 +149,7 @@ async function readJobs(
   })
 }
 
+/** Continues with the entries of the cursor's job, then with its output, and then with the next jobs. */
 async function readAfter(
   tables: JobTransferTables,
   name: string,

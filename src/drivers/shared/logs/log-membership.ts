@@ -1,6 +1,10 @@
 /**
  * Membership in a consumer group: partition assignment with fencing and without a leader. Each heartbeat reports the member's
  * partitions and returns its share. A member with too many releases some, and the others take them in their next heartbeat.
+ *
+ * A partition is active, then revoked, then perhaps lost. Revoking asks its work to return, and the partition is
+ * released only after that. It is lost when a heartbeat does not confirm it or its lease passes by the local clock.
+ * `createAssignment` applies the heartbeats to the partitions, and `joinGroup` times them and leaves the group.
  */
 import { ClosedError } from '../../../core/errors/errors.ts'
 import { untilNextPollMs } from '../../../core/options/slow-poll.ts'

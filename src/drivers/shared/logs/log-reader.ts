@@ -1,6 +1,14 @@
 /**
  * Reads the partitions of one log. The reads of one event loop tick are batched. Waiting readers are woken by notifications,
  * and also poll together every five seconds.
+ *
+ * A read that may wait alternates between polling the engine and sleeping. A poll that reaches the end of a partition
+ * records that in `ends`, with the notification count from before the poll. While that count is unchanged the partition
+ * is quiet, and readers at that position sleep without polling. A notification that arrives during a poll therefore
+ * causes another one.
+ *
+ * A page is held back if the engine may have entries but cannot return them yet, as behind an open transaction.
+ * Admission is the caller's memory budget, which sets the size of a page before it is read.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'

@@ -136,6 +136,7 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
       })
       // Later the positions may be wrong, because an engine that has lost the group may have lost the log too.
       let needsStarts = join.begin === 'newest' && join.waiting !== undefined
+      // Each heartbeat first makes sure that the log exists and that the group is registered, and may start a sweep.
       const groupEngine: LogEngine = {
         ...engine,
         async heartbeat(_log, _group, request) {
@@ -187,7 +188,11 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
 /** The positions of SQLite and MariaDB, of Postgres, and of Redis. Each format has its own length. */
 const movedPattern = /^(\d{16}|\d{20}-\d{19}|\d{15}-\d{12}-\d{16})$/
 
-/** Finds the last entry whose former position is not after `former`. Moved entries are in the order of their times. */
+/**
+ * Converts a position from the engine that a log was moved from. It finds the last entry whose former position is not
+ * after `former`. Moved entries are in the order of their times, so a binary search by time comes close, and a scan
+ * finishes among the entries of one millisecond.
+ */
 async function translate(
   store: LogStore,
   log: string,
@@ -226,6 +231,7 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
   // The first use sweeps, so that short-lived processes do too.
   let sweepAtMs = clock.monotonicMs()
 
+  /** The shape that was last declared or recounted. A log that this process has not declared gets the defaults. */
   const shape = (): Promise<LogShape> => declared ?? loadShape()
 
   async function recount(): Promise<LogShape> {

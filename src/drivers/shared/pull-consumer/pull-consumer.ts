@@ -3,6 +3,14 @@
  * messages, sends a heartbeat and takes the next messages in one round trip. `waitForWork` waits for a wake-up.
  *
  * Only one exchange is in flight at a time. Settlements made meanwhile go into the next one.
+ *
+ * `#run` is the only loop: exchange, then sleep until a settlement, a wake-up, a heartbeat or a poll is due. After
+ * `stop` it takes nothing more, and ends when nothing is in flight.
+ *
+ * All messages share one lease, which each successful exchange renews from the time it was sent. A message stays in
+ * `#inFlight` until its settlement has a result. When the lease passes by the local clock, the messages become `lost`
+ * and their handlers are told, but they can still be settled if the engine turns out to have kept the consumer. They
+ * become `gone` when the engine reports that it has not, or an exchange fails after the lease.
  */
 
 import { errorText } from '../../../core/errors/describe-error.ts'
@@ -126,8 +134,10 @@ export class PullConsumer implements Inflow {
   #inFlightMax: number
   /** Settlements for the next exchange. They stay here until one has succeeded. */
   #pending: PendingSettlement[] = []
+  /** Settlements that met a locked row. A timer returns them to `#pending`. */
   #postponed: PendingSettlement[] = []
   #isStopping = false
+  /** Whether a call of `waitForWork` is in flight. */
   #isWaiting = false
   /** The last exchange asked for nothing, because the messages in flight fill the consumer's memory. */
   #isMemoryFull = false
@@ -272,7 +282,8 @@ export class PullConsumer implements Inflow {
     if (result.pollInMs !== undefined) this.#pollAtMs = this.#clock.monotonicMs() + result.pollInMs
     this.#accept(result.deliveries)
     const isFull = this.#inFlight.size >= this.#inFlightMax
-    return this.#pending.length > 0 || (take > 0 && result.deliveries.length >= take && !isFull)
+    const mayHaveMore = take > 0 && result.deliveries.length >= take
+    return this.#pending.length > 0 || (mayHaveMore && !isFull)
   }
 
   #postpone(entry: PendingSettlement): void {

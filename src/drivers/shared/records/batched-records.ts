@@ -1,5 +1,8 @@
 /**
  * `get`, `put` and `add` of a `RecordStore` on a SQL server. The calls of one event loop tick share a statement and a commit.
+ *
+ * The changes of one record are sent one run at a time (`key-runs.ts`). A run is a series of calls that can travel as
+ * one request, and later calls may join it until its batch is sent and closes it.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { InvalidArgumentError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'

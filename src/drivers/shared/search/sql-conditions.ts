@@ -34,6 +34,7 @@ export function indexedCondition(
   conditions: SearchConditions,
   expand: (prefix: string) => TextCondition | undefined = (prefix) => prefix,
 ): TextCondition | undefined {
+  /** The index has no phrases, so one becomes all its words. An alternative that the index cannot decide voids its whole `any`. */
   function widen(condition: TextCondition | undefined): TextCondition | undefined {
     if (condition === undefined) return undefined
     if (typeof condition === 'string')
@@ -80,6 +81,7 @@ export function orderSql(
   const keys = sort.map((key, at) => `sort${at} ${key.isDescending ? 'DESC' : 'ASC'} NULLS LAST`)
   const orderBy = [...keys, 'score DESC', 'id'].join()
   if (after === undefined) return { orderBy, isAfter: 'true' }
+  // A row is after the cursor if its first sort key is, or if that is equal and the later keys are. Nulls sort last.
   const isAfter = sort.reduceRight(
     (later, { isDescending }, at) => {
       const column = `sort${at}`

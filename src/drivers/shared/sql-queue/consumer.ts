@@ -3,6 +3,10 @@
  *
  * A receipt is `consumer:row:number`. A consumer that has expired continues with a new row, so that no settlement for
  * the old one can take effect.
+ *
+ * `PullConsumer` calls `exchange`, which is normally one `send`. Two kinds of failure must not hold up the heartbeat
+ * and the other settlements. After a lock timeout, `sendUnlocked` postpones the settlements whose rows are locked.
+ * After a refused value, `sendOrSplit` finds the settlement at fault.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -41,6 +45,7 @@ export function sqlConsumer(
   { clock, ttlMs, find, withQueue }: SqlConsumerOptions,
 ): PullSource {
   const server = engine.consumer(ttlMs, find)
+  /** The rows that this consumer knows it has: delivered, and not yet settled. */
   const held = new Set<string>()
   /** Settlements that have met a locked row. */
   const blocked = new WeakSet<SettledDelivery>()
@@ -182,6 +187,10 @@ export function sqlConsumer(
   }
 }
 
+/**
+ * `done` has the rows that only need deleting. `others` is JSON for the server's routine: `i` is the row, `o` the
+ * outcome, `r` the reason, `p` whether the key is parked, `d` the delay, and `c` whether the attempt counts.
+ */
 function encodeSettlements(
   settlements: readonly SettledDelivery[],
   { flag }: SqlQueueEngine,
@@ -208,10 +217,10 @@ const toAscii = (text: string): string =>
     .slice(0, reasonLengthMax)
 
 /**
- * Finds the settlements that a SQL server refuses, so that the others and the heartbeat go through.
- * Sends the settlements in ever smaller parts. A message whose settlement is refused becomes a dead letter, because it
- * would be refused again after each delivery. If that is refused too, it stays with its consumer until that leaves.
- * @returns the server's error for each settlement that did not get its outcome.
+ * Finds the settlements that a SQL server refuses by sending them in ever smaller parts, so that the others and the
+ * heartbeat go through. A message whose settlement is refused becomes a dead letter, because it would be refused again
+ * after each delivery. If that is refused too, the message stays with its consumer until that leaves.
+ * @returns The server's error for each settlement that did not get its outcome.
  */
 async function settleSeparately(
   settlements: readonly SettledDelivery[],

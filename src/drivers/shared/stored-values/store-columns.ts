@@ -1,5 +1,9 @@
 /**
  * The columns in which the SQL drivers keep the values of queues, logs and jobs.
+ *
+ * Key rotation and erasure scan these columns with `table-scan.ts`. Each entry names a table, its unique key and the
+ * column. `placeOf` turns the row's `names` into the value's place, such as `['queue', name, id, key]`. It must give
+ * the same place as the feature that wrote the value.
  */
 import { baseQueueName } from '../../../core/ports/data/encryption.ts'
 import type { StoredValues } from '../../../core/ports/data/stored-values.ts'
@@ -43,23 +47,25 @@ function queueColumns(dialect: SqlDialect, namespace: string): readonly ValueCol
       const name = stripPrefix(namespace + separatorOf(dialect), queue)
       return name === undefined ? undefined : [kind, baseQueueName(name), ...rest]
     }
-  const isSqlite = dialect === 'sqlite'
-  const messages = { table: 'holdfast_queue_message', keys: [isSqlite ? 'number' : 'row_id'] }
-  const reasons = { column: 'reason', names: [owner], placeOf: placeIn('reason') }
+  const messages = {
+    table: 'holdfast_queue_message',
+    keys: [dialect === 'sqlite' ? 'number' : 'row_id'],
+  }
+  const bodies = {
+    ...messages,
+    column: 'body',
+    names: [owner, 't.id', keyColumn(dialect)],
+    placeOf: placeIn('queue'),
+  }
+  const reason = { column: 'reason', names: [owner], placeOf: placeIn('reason') }
   const keys = ['queue', dialect === 'mysql' ? 'name' : 'key']
-  return [
-    {
-      ...messages,
-      column: 'body',
-      names: [owner, 't.id', keyColumn(dialect)],
-      placeOf: placeIn('queue'),
-    },
-    // Parked keys first: their reason is copied to each later message.
-    isSqlite
-      ? { ...reasons, table: 'holdfast_queue_parked', keys }
-      : { ...reasons, table: 'holdfast_queue_key', keys, column: 'parked' },
-    { ...reasons, ...(isSqlite ? { table: 'holdfast_queue_dead', keys: ['position'] } : messages) },
-  ]
+  // Parked keys come before dead letters, because their reason is copied to each later message.
+  if (dialect === 'sqlite') {
+    const parked = { ...reason, table: 'holdfast_queue_parked', keys }
+    return [bodies, parked, { ...reason, table: 'holdfast_queue_dead', keys: ['position'] }]
+  }
+  const parked = { ...reason, table: 'holdfast_queue_key', keys, column: 'parked' }
+  return [bodies, parked, { ...reason, ...messages }]
 }
 
 function logColumns(dialect: SqlDialect, namespace: string): readonly ValueColumn[] {

@@ -37,6 +37,7 @@ export function columnValues(
   }
 }
 
+/** @param current The prefix of a value that is up to date. Such a value is reported without its text. */
 async function* scan(
   database: DatabaseStore,
   valueColumn: ValueColumn,
@@ -45,18 +46,20 @@ async function* scan(
   const { column, names, placeOf } = valueColumn
   const value = `t.${column}`
   const start = `substr(${value}, 1, ${current?.length ?? 1})`
-  // A current value is not sent.
+  // The server compares the prefix, so that it need not send the values that are up to date.
   const isCurrent = `CASE WHEN ${start} = ? THEN 'current' ELSE '' END`
   const outdated = `CASE WHEN ${start} = ? THEN NULL ELSE ${value} END`
   const prefixes = [current ?? '', current ?? '']
   const rows = tableRows(database, valueColumn, [isCurrent, outdated, ...names], prefixes)
   for await (const { key, texts } of rows) {
-    const [currency, text = '', ...placeNames] = texts
-    const stored = currency && current !== undefined ? undefined : text
-    const place = stored === '' ? undefined : placeOf(...placeNames)
+    const [currentMark, text = '', ...placeNames] = texts
+    const isUpToDate = currentMark !== '' && current !== undefined
+    const isEmpty = !isUpToDate && text === ''
+    if (isEmpty) continue
+    const place = placeOf(...placeNames)
     if (place === undefined) continue
     const replace = (next: string) => replaceValue(database, valueColumn, key, text, next)
-    yield { place, stored, replace }
+    yield { place, stored: isUpToDate ? undefined : text, replace }
   }
 }
 
@@ -95,26 +98,17 @@ export async function* tableRows(
   expressions: readonly string[],
   values: readonly PartValue[] = [],
 ): AsyncIterable<TableRow> {
-  const isMysql = database.dialect === 'mysql'
   const selected = [
     ...keys.map((key, index) => `t.${key} AS k${index}`),
     ...expressions.map((expression, index) => `${expression} AS n${index}`),
   ]
   const keyColumns = keys.map((key) => `t.${key}`)
-  // MySQL uses no index for a comparison of rows.
-  const afterCursor = isMysql
-    ? keyColumns
-        .map(
-          (key, index) =>
-            `(${[...keyColumns.slice(0, index).map((prior) => `${prior} = ?`), `${key} > ?`].join(' AND ')})`,
-        )
-        .join(' OR ')
-    : `(${keyColumns}) > (${keyColumns.map(() => '?')})`
   for (let last: PartValue[] | undefined; ; ) {
-    const after = isMysql ? last?.flatMap((_, index, all) => all.slice(0, index + 1)) : last
+    const after = last && afterKey(database, keyColumns, last)
+    const where = after ? `WHERE ${after.text}` : ''
     const { rows } = await database.run({
-      text: `SELECT ${selected} FROM ${table} t ${last ? `WHERE ${afterCursor}` : ''} ORDER BY ${keyColumns} LIMIT ${pageRows}`,
-      values: [...values, ...(after ?? [])],
+      text: `SELECT ${selected} FROM ${table} t ${where} ORDER BY ${keyColumns} LIMIT ${pageRows}`,
+      values: [...values, ...(after?.values ?? [])],
     })
     for (const row of rows) {
       last = keys
@@ -124,4 +118,21 @@ export async function* tableRows(
     }
     if (rows.length < pageRows) return
   }
+}
+
+/** The condition for the rows that sort after this key. */
+function afterKey(
+  { dialect }: DatabaseStore,
+  columns: readonly string[],
+  key: readonly PartValue[],
+): { readonly text: string; readonly values: readonly PartValue[] } {
+  if (dialect !== 'mysql')
+    return { text: `(${columns}) > (${columns.map(() => '?')})`, values: key }
+  // MySQL uses no index for a comparison of rows, so it is spelled out: `(a > ?) OR (a = ? AND b > ?)`.
+  const alternatives = columns.map((column, index) => {
+    const equalBefore = columns.slice(0, index).map((prior) => `${prior} = ?`)
+    return `(${[...equalBefore, `${column} > ?`].join(' AND ')})`
+  })
+  const values = key.flatMap((_, index) => key.slice(0, index + 1))
+  return { text: alternatives.join(' OR '), values }
 }

@@ -1,6 +1,14 @@
 /**
  * Transactions on a connection pool, shared by Postgres and MySQL. Only a COMMIT can have an unknown outcome, whether Holdfast
  * or the user's work sends it. A connection that is lost earlier rolls back.
+ *
+ * `transact` has three phases:
+ * 1. It begins, and runs the work on a revocable handle, which stops working when the work ends.
+ * 2. If the work throws or returns a refusal, it rolls back. A refusal must be remembered all the same, so its markers
+ *    are written again in a transaction of their own.
+ * 3. Otherwise it commits. If the COMMIT gets no reply, it asks on another connection what happened.
+ *
+ * Each path releases the connection once, and closes it if its state is in doubt.
  */
 
 import { isMysqlRollback } from '../../../core/errors/client-error.ts'
@@ -100,16 +108,20 @@ async function transact<Tx extends object, Result>(
   let hasBegun = false
   /** @throws {OutcomeUnknownError} the work had ended the transaction, so the rollback has not undone all of it. */
   async function rollBack(cause: unknown): Promise<void> {
-    const isSame =
-      hasBegun && !readOnly ? await engine.isSameTransaction?.(query).catch(() => undefined) : true
+    const mayHaveWritten = hasBegun && !readOnly
+    const isSame = mayHaveWritten
+      ? await engine.isSameTransaction?.(query).catch(() => undefined)
+      : true
     const { rollback, hiddenStatements } = guard.seen
-    const isGone =
-      isSame === undefined ? hiddenStatements : !isSame && !rollback && !isMysqlRollback(cause)
+    // A transaction that the server has rolled back, as after a deadlock, is gone too, but has committed nothing.
+    const wasRolledBack = rollback || isMysqlRollback(cause)
+    // If the server cannot tell, any statement that hides others may have committed.
+    const wasEnded = isSame === undefined ? hiddenStatements : !isSame && !wasRolledBack
     guard.unwatch()
     await release('ROLLBACK')
     // If the server cannot be reached, it rolls back when the statement ends.
     if (signal?.aborted && !isReused) interrupt?.().catch(() => {})
-    if (isGone || guard.hasEnded()) throw endedByWorkError(cause)
+    if (wasEnded || guard.hasEnded()) throw endedByWorkError(cause)
     if (isRefusal(cause)) await restoreMarkers()
   }
   const refusals = watchRefusals(tx)

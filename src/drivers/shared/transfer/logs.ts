@@ -1,6 +1,14 @@
 /**
  * The collection of logs for `holdfast move`. It pages through entries, places the checkpoints between them, and assigns
  * positions on the target.
+ *
+ * A log is read as a stream of items: its shape, and then for each partition a `partition` item and its entries in
+ * order. Positions differ between engines, so a group's checkpoint travels as an item right after the last entry that
+ * it covers, and the writer gives it that entry's new position. A checkpoint before all entries covers 0, or is
+ * `behind` if the group has missed removed entries, or `none` if the group has not committed.
+ *
+ * An entry keeps a position that it once had in the target's format, and otherwise gets the next one. Its other
+ * positions are stored in a header, so that a reader that has stored one can still find its place.
  */
 import type { LogShape, Position, StoredEntry } from '../../../core/ports/log-store.ts'
 import type { Collection } from '../../../core/ports/transfer/collection.ts'
@@ -88,6 +96,7 @@ export function logCollection(
       const entry = items.find((item) => item.type === 'entry')
       const start =
         first.type === 'partition' ? findStart(format, first, entry, clock.wallMs()) : undefined
+      // `state` is the last position of the previous page.
       let last = start?.position ?? state ?? format.zero
       const entries: StoredEntry[] = []
       const checkpoints: GroupCheckpoint[] = []

@@ -1,5 +1,8 @@
 /**
  * The limits, blocks and hit counters in a SQL table, for `holdfast move`. `rates/stored-rate.ts` describes the rows.
+ *
+ * A row does not name its algorithm: engines take it for a window if it lives for two periods. `toItem` applies that
+ * rule, and `toColumns` writes lifetimes that no engine can mistake.
  */
 import type { RateItem, RateTransfer } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'

@@ -31,22 +31,24 @@ export function sqlRecordReader(
   const [scope, end] = prefixRange(scopeOf(namespace, ''))
   const inSpace = `from ${table} r where r.space = ? and ${key} > ?`
   const isUnexpired = `${value} is not null and coalesce(${expiresAtMs} > ?, true)`
+  // The condition stays in the text, so that both forms take the same parameters.
   const isAlive = includesExpired ? `(${isUnexpired} or true)` : isUnexpired
   return {
     async names() {
       const names: string[] = []
       const next = `select space from ${table} where space > ? and space < ? order by space limit 1`
-      for (let [row] = await queryIfExists(table, next, [scope, end]); row !== undefined; ) {
-        const space = String(row.space)
+      let rows = await queryIfExists(table, next, [scope, end])
+      while (rows[0] !== undefined) {
+        const space = String(rows[0].space)
         const alive = `select 1 as found ${inSpace} and ${isAlive} limit 1`
-        if ((await query(alive, [space, '', await nowMs()])).length > 0) {
-          names.push(space.slice(scope.length))
-        }
-        ;[row] = await query(next, [space, end])
+        const hasRecords = (await query(alive, [space, '', await nowMs()])).length > 0
+        if (hasRecords) names.push(space.slice(scope.length))
+        rows = await query(next, [space, end])
       }
       return names
     },
     async read(name, after = '') {
+      // The sizes are read first, to find the last key of a page that is not too large.
       const sizes = await query(
         `select ${key} as id, ${valueBytes} as bytes ${inSpace} order by ${key} limit ${pageItemsMax}`,
         [scope + name, after],

@@ -33,6 +33,7 @@ export function createWalFollower(
   connect: () => SyncDatabase,
   write: (record: PageRecord) => void,
 ): WalFollower {
+  /** `reader` holds the open read transaction. `spare` begins the next one, and then the two swap. */
   let reader = connect()
   let spare = connect()
   const writer = connect()
@@ -41,9 +42,12 @@ export function createWalFollower(
   reader.exec(beginReading)
   const pageBytes = Number(reader.prepare('PRAGMA page_size').run([]).rows[0]?.page_size)
   const files = openWalFiles(path, pageBytes)
+  /** The salt changes when the log restarts. `copied` counts the frames of the current log that are dealt with. */
   let { salt, checkpointed: copied } = readIndex()
+  /** The commits of the next sample were made after `afterMs`, and before the `seenMs` at which it reads the index. */
   let afterMs = 0
   let seenMs = 0
+  /** The value of `copied` at the last checkpoint. */
   let lastCheckpoint = 0
   let logState = ''
   /** The state of the log just before the reader began. */
@@ -59,6 +63,7 @@ export function createWalFollower(
     throw new StoreBusyError(`a writer has left "${path}-shm" half written for 10 seconds`)
   }
 
+  /** Copies the frames that were committed since the last sample. */
   function sample(): void {
     const beforeMs = Date.now()
     const { frames, checkpointed, databasePages, salt: currentSalt } = readIndex()
@@ -83,9 +88,15 @@ export function createWalFollower(
     spare.exec(beginReading)
     sample()
     reader.exec('COMMIT')
-    ;[reader, spare] = [spare, reader]
+    const ended = reader
+    reader = spare
+    spare = ended
   }
 
+  /**
+   * A checkpoint cannot pass an open reader, so the reader moves to the end first. It moves again afterwards, so that
+   * the log can restart.
+   */
   function checkpoint(): void {
     advanceReader()
     // Busy means that a writer runs a checkpoint of its own, which stops short of the end.

@@ -1,5 +1,12 @@
 /**
  * The statements that add jobs. All jobs of a call are passed as one JSON array.
+ *
+ * A batch cannot branch, so every statement runs for all jobs and selects those that it concerns. The order is: delete
+ * expired jobs with these ids, read what will not be added (existing ids and holders of unique keys), update the
+ * debounced jobs, and insert the rest. The insert stores the call's `mark`, by which the later statements find the new
+ * rows.
+ *
+ * In every statement ?1 is the scope, ?2 the JSON array, and ?3 the mark.
  */
 import type { AddResult, NewJob } from '../../../core/ports/jobs/job-store.ts'
 import type { SqlStatement } from '../../../core/runtime/sql.ts'
@@ -11,14 +18,33 @@ const IDS = 'scope = ?1 AND id IN (SELECT value FROM json_each(?2))'
 const DELETE_EXPIRED = `DELETE FROM holdfast_job INDEXED BY sqlite_autoindex_holdfast_job_1 WHERE ${IDS} AND state = 'ended' AND due <= ${now}`
 const FIND_EXISTING = `SELECT id, input, meta FROM holdfast_job WHERE ${IDS}`
 
+/** The fields of a job in ?2, as `json_each` gives them. The positions are those of `encodeJob`. */
+const given = {
+  id: 'value ->> 0',
+  input: 'value ->> 1',
+  meta: 'value ->> 2',
+  group: 'value ->> 3',
+  priority: 'value ->> 4',
+  delayMs: 'value ->> 5',
+  hasParent: 'value ->> 6',
+  debounceKey: 'value ->> 7',
+  delayMaxMs: 'value ->> 8',
+  entryValue: 'value ->> 9',
+  entryKey: 'value ->> 10',
+  dueAtMs: 'value ->> 11',
+  uniqueKey: 'value ->> 12',
+  uniqueUntil: 'value ->> 13',
+} as const
+
+/** A debounced job that has become due takes no more repeats, so a new one can have its key. */
 const CLOSE_DEBOUNCE = `
   UPDATE holdfast_job SET debounce = NULL
-  WHERE scope = ?1 AND debounce IN (SELECT value ->> 7 FROM json_each(?2)) AND due <= ${now}`
+  WHERE scope = ?1 AND debounce IN (SELECT ${given.debounceKey} FROM json_each(?2)) AND due <= ${now}`
 /** In a plain join, SQLite would read every debounced job of the name. */
 const DEBOUNCE = `
   WITH found AS MATERIALIZED (
-    SELECT seq AS target, value FROM json_each(?2) CROSS JOIN holdfast_job WHERE scope = ?1 AND debounce = value ->> 7)
-  UPDATE holdfast_job SET input = value ->> 1, meta = value ->> 2, latest = latest, due = min(latest, ${now} + (value ->> 5))
+    SELECT seq AS target, value FROM json_each(?2) CROSS JOIN holdfast_job WHERE scope = ?1 AND debounce = ${given.debounceKey})
+  UPDATE holdfast_job SET input = ${given.input}, meta = ${given.meta}, latest = latest, due = min(latest, ${now} + (${given.delayMs}))
   FROM found WHERE seq IN (SELECT target FROM found) AND seq = target
   RETURNING holdfast_job.id, debounce`
 
@@ -26,33 +52,33 @@ const DEBOUNCE = `
 export const holderSql = (scope: string, key: string, until: string): string => `
   SELECT job.id FROM holdfast_job_unique own CROSS JOIN holdfast_job job ON job.scope = own.scope AND job.id = own.job
   WHERE own.scope = ${scope} AND own.name = ${key} AND +state NOT IN ('reporting', 'ended') AND (${until} = 'ended' OR started IS NULL)`
-const FIND_HOLDER = holderSql('?1', 'value ->> 12', 'value ->> 13')
-const FIND_JOINED = `SELECT value ->> 12 AS name, (${FIND_HOLDER}) AS id FROM json_each(?2) WHERE value ->> 12 IS NOT NULL`
+const FIND_HOLDER = holderSql('?1', given.uniqueKey, given.uniqueUntil)
+const FIND_JOINED = `SELECT ${given.uniqueKey} AS name, (${FIND_HOLDER}) AS id FROM json_each(?2) WHERE ${given.uniqueKey} IS NOT NULL`
 const CLAIM_UNIQUE_KEYS = `
   INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name)
-  SELECT ?1, job.id, value ->> 12 FROM json_each(?2) CROSS JOIN holdfast_job job
-  WHERE value ->> 12 IS NOT NULL AND scope = ?1 AND job.id = value ->> 0 AND mark = ?3`
+  SELECT ?1, job.id, ${given.uniqueKey} FROM json_each(?2) CROSS JOIN holdfast_job job
+  WHERE ${given.uniqueKey} IS NOT NULL AND scope = ?1 AND job.id = ${given.id} AND mark = ?3`
 
 const initialState = (delay: string): string => `iif(${delay} = 0, 'waiting', 'delayed')`
 const insert = (delay: string, condition: string): string => `
   INSERT OR IGNORE INTO holdfast_job
     (scope, id, input, meta, grp, priority, child, debounce, latest, entries, state, status, created, changed, due, mark)
-  SELECT ?1, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 6, value ->> 7, ${now} + (value ->> 8),
-    value ->> 9 IS NOT NULL, ${initialState(delay)}, ${initialState(delay)}, ${now}, ${now}, ${now} + ${delay}, ?3
+  SELECT ?1, ${given.id}, ${given.input}, ${given.meta}, ${given.group}, ${given.priority}, ${given.hasParent}, ${given.debounceKey}, ${now} + (${given.delayMaxMs}),
+    ${given.entryValue} IS NOT NULL, ${initialState(delay)}, ${initialState(delay)}, ${now}, ${now}, ${now} + ${delay}, ?3
   FROM json_each(?2) ${condition} ORDER BY key`
-const INSERT = insert('(value ->> 5)', '')
+const INSERT = insert(`(${given.delayMs})`, '')
 /**
  * The insert for jobs with `dueAtMs` or `unique`. It reads the table that it writes, so SQLite first copies the rows to a
  * temporary table.
  */
 const INSERT_WITH_OPTIONS = insert(
-  `coalesce(max(0, (value ->> 11) - ${now}), value ->> 5)`,
+  `coalesce(max(0, (${given.dueAtMs}) - ${now}), ${given.delayMs})`,
   `WHERE NOT EXISTS (${FIND_HOLDER})`,
 )
 const INSERT_FIRST_ENTRIES = `
   INSERT INTO holdfast_job_entry (job, position, name, value)
-  SELECT seq, 1, one.value ->> 10, one.value ->> 9 FROM json_each(?2) one CROSS JOIN holdfast_job
-  WHERE scope = ?1 AND holdfast_job.id = one.value ->> 0 AND mark = ?3 AND entries = 1`
+  SELECT seq, 1, one.${given.entryKey}, one.${given.entryValue} FROM json_each(?2) one CROSS JOIN holdfast_job
+  WHERE scope = ?1 AND holdfast_job.id = one.${given.id} AND mark = ?3 AND entries = 1`
 /** Tags the jobs that were added, and those whose input was replaced. ?2 has the id, debounce key and tags of each. */
 const INSERT_TAGS = `
   ${insertTags} SELECT ${tagRow}
@@ -113,6 +139,7 @@ export function planAdd(scope: string, jobs: readonly NewJob[], mark: string): P
       }),
     ],
     parse(results) {
+      // The indexes follow the order of the statements above.
       const existing = new Map(results[1]?.rows.map((row) => [row.id, row]))
       const joined = new Map(joins ? results[2]?.rows.map((row) => [row.name, row.id]) : [])
       const debounced = new Map(

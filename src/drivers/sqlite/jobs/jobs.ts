@@ -1,5 +1,9 @@
 /**
  * Jobs and workflow runs in one SQLite file, for the processes of one machine. Each call is one batch.
+ *
+ * A batch is a fixed list of statements that runs as one transaction, so nothing can be decided between two of them.
+ * Each operation is therefore a `Plan`: its statements, and a parser of their results. `add.ts`, `write.ts` and
+ * `take.ts` make the plans, and this file combines and runs them.
  */
 
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
@@ -234,6 +238,9 @@ function createTagIndex(
   }
 }
 
+/**
+ * A mark is unique to one write. The write stores it in the rows that it changes, and its later statements look for it.
+ */
 function createMarkGenerator(prefix: string): () => string {
   let count = 0
   return () => `${prefix.slice(0, 12)}:${count++}`

@@ -1,6 +1,16 @@
 /**
  * The statements with which a worker finds and leases jobs. Groups are found by a skip scan over the index of waiting jobs, so
  * there is no table of groups, and the cost does not grow with the backlog.
+ *
+ * A take is one `UPDATE` (`leaseSql`), whose parts run in this order. `shares` says how many jobs each group may give.
+ * `offered` has the first jobs of each of these groups, where `turn` is a job's rank in its group. `picked` takes them
+ * round-robin, turn by turn, and `ahead` is the size of the inputs before each.
+ *
+ * A take without limits divides its slots evenly. For a take with limits, the worker first reads the counts
+ * (`planGroupCounts`) and computes the shares itself. These apply only if the name's `gate`, a version number, has not
+ * changed since.
+ *
+ * In every statement ?1 is the scope.
  */
 
 import {
@@ -24,10 +34,16 @@ import { taggedJobColumns } from './tags.ts'
 
 const dueIn = (state: string): string =>
   inBatch(`holdfast_job WHERE scope = ?1 AND state = '${state}' AND due <= ${now} ORDER BY due`)
+/** Makes due jobs ready. The receipt keeps an expired lease, from which the next worker learns of the crash. */
 const promote = (state: string): string => `
   UPDATE holdfast_job SET state = 'waiting', receipt = coalesce(lease, receipt), lease = NULL, debounce = NULL,
     status = iif(pinned, status, 'waiting'), changed = iif(pinned, changed, ${now})
   WHERE ${dueIn(state)}`
+const firstDueSql = (state: string): string =>
+  `SELECT min(due) AS due FROM holdfast_job WHERE scope = ?1 AND state = '${state}'`
+const FIRST_DUES = ['delayed', 'running', 'reporting'].map(firstDueSql).join(' UNION ALL ')
+
+/** The first statement returns the ended children to report again, and the last one the next due time. */
 const MAINTENANCE = [
   `UPDATE holdfast_job SET due = ${now} + ${reportWithinMs} WHERE ${dueIn('reporting')} RETURNING ${taggedJobColumns}`,
   promote('delayed'),
@@ -36,16 +52,7 @@ const MAINTENANCE = [
   `DELETE FROM holdfast_job_rate WHERE scope = ?1 AND grp IN (
     SELECT grp FROM holdfast_job_rate WHERE scope = ?1 AND expires <= ${now} LIMIT ${maintenanceBatchMax})`,
   `SELECT min(due) AS due, ${now} AS now,
-    EXISTS (SELECT 1 FROM holdfast_job WHERE scope = ?1 AND state = 'delayed' AND due <= ${now}) AS more FROM (${[
-      'delayed',
-      'running',
-      'reporting',
-    ]
-      .map(
-        (state) =>
-          `SELECT min(due) AS due FROM holdfast_job WHERE scope = ?1 AND state = '${state}'`,
-      )
-      .join(' UNION ALL ')} UNION ALL ${nextDeletion})`,
+    EXISTS (SELECT 1 FROM holdfast_job WHERE scope = ?1 AND state = 'delayed' AND due <= ${now}) AS more FROM (${FIRST_DUES} UNION ALL ${nextDeletion})`,
 ]
 
 export function planMaintenance(
@@ -106,6 +113,9 @@ const LEASE_ROUND_ROBIN = leaseSql(
   `NOT EXISTS (SELECT 1 FROM holdfast_job_name WHERE scope = ?1 AND paused) AND ${hasNoTimedPause}`,
 )
 
+/**
+ * A compare-and-set on `gate` (?2). It stores the lease (?4) as the name's mark, which admits the next two statements.
+ */
 const ADVANCE_LIMITER = `
   UPDATE holdfast_job_name SET gate = gate + 1, rate = ?3, mark = ?4 WHERE scope = ?1 AND gate = ?2 AND NOT paused AND ${hasNoTimedPause}`
 const wasAdmitted = (mark: string): string =>

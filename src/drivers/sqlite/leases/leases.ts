@@ -109,6 +109,8 @@ export async function sqliteLeases(
       ...(held ? [releaseLeases([[key, Number(held.token)]], now)] : []),
       ...acquireStatements({ ...request, key }, now),
     ])
+    // Two results of `acquireStatements` name waiters to wake: the first, `probeWaiters`, and the last but one,
+    // `beginTurns`.
     waiters.wake(results[held ? 1 : 0])
     waiters.wake(results.at(-2))
     const { token, ms } = parseAcquireResult(

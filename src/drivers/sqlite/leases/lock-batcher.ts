@@ -76,9 +76,11 @@ export function createLockBatcher({
     const { last, results, isRefused } = await run(acquires.length, statements)
     if (isRefused) return undefined
     if (releases.length > 0) wake(results[1])
+    // The acquires are the last two statements, and the releases the first two.
     const grantsAll = results.at(-2)?.changes === acquires.length
     const granted = new Set(grantsAll ? [] : parseTokens(results.at(-1)))
     const held = new Set(allHeld ? [] : parseTokens(results[0]))
+    // The batch has reserved one token for each acquire, and they are assigned downwards from `last`.
     let next = last
     return operations.map((operation) => {
       if ('acquire' in operation) {
@@ -92,6 +94,7 @@ export function createLockBatcher({
     })
   }
 
+  /** Runs a batch. Only one with acquires needs to reserve tokens, `count` of them. */
   async function run(
     count: number,
     statements: (nowMs: number) => readonly SqlStatement[],

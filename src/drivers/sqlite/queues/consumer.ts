@@ -5,6 +5,10 @@
  *
  * A receipt is `consumer:number:delivery`. If the queue has declared the consumer dead, it continues under a new id, so that
  * settlements under the old id have no effect.
+ *
+ * An exchange and a publisher's claim never overlap: each exchange first withdraws the registration, and waits for a
+ * claim that is in flight. What that claim has `#prefetched` is returned with the exchange's own messages, or in place
+ * of a batch if nothing else needs doing.
  */
 
 import type { Delivery } from '../../../core/ports/queue-store.ts'
@@ -58,10 +62,12 @@ export class SqliteConsumer implements PullSource {
   /** The numbers of the messages that were delivered, and are not settled. */
   readonly #held = new Set<number>()
   #consumerId: number
+  /** Whether the file has this consumer's row. */
   #isRegistered = false
   #deliveryCount = 0
   /** Set when a result was lost, so that the consumer may own messages that it has not received. */
   #mustReconcile = false
+  /** From this time on, the next exchange must also look for due messages and expired consumers. */
   #sweepAtMs = 0
   #waiter: WaitingConsumer | undefined
   /** Resolves when the publisher that is claiming for us has its result. */

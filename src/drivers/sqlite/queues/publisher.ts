@@ -60,6 +60,7 @@ export function createPublisher(
     options
   const { clock } = runtime
   let isFull = false
+  /** When the length is checked next. It is infinite during a check. */
   let checkAtMs = 0
 
   async function checkLength(queue: number): Promise<void> {
@@ -75,6 +76,7 @@ export function createPublisher(
     }
   }
 
+  /** Takes the consumers that have waited longest, until they have room for `count` messages. */
   function takeWaiting(count: number): readonly WaitingConsumer[] {
     const taken: WaitingConsumer[] = []
     let capacity = 0
@@ -96,6 +98,7 @@ export function createPublisher(
     const consumers = takeWaiting(messages.length)
     const claims = consumers.map((consumer) => consumer.statements(now))
     const capacity = consumers.reduce((sum, consumer) => sum + consumer.capacity, 0)
+    // Other consumers must be woken if these cannot take everything, or to learn of a new due time.
     const wakes = capacity < messages.length || messages.some(({ delayMs = 0 }) => delayMs > 0)
     try {
       const { results } = await file.run({
@@ -116,6 +119,7 @@ export function createPublisher(
     }
   }
 
+  /** Counts the batches that were started, so that a refused one can tell whether a later one is in flight. */
   let batches = 0
   let splitting: Promise<unknown> | undefined
 

@@ -23,7 +23,22 @@ const previousWindow =
 const blockEndOf = (table: string): string =>
   `coalesce((SELECT b.ends_ms FROM holdfast_rate b WHERE b.namespace = ?1 AND b.key = '${blockKeyOf('')}' || ${table}.key), 0)`
 
-/** Reads a row as `toRateState` does. The saved rows of `stored-rate.ts` have an empty namespace. */
+/**
+ * Checks the limits of one request, and charges all of them or none. ?1 is the namespace, and ?2 the limits as JSON.
+ * `stored-rate.ts` explains the stored form and the saved rows, which have an empty namespace here. The steps are:
+ * - `ask`: the limits. `kind` is `b` for a bucket, and `f` or `s` for a fixed or sliding window.
+ * - `found`: the row of each limit, if any, and its saved row.
+ * - `stored`: adds `per_call`, the units of `used` that one call takes. It tells a bucket from a window as
+ *   `toRateState` does.
+ * - `old`: converts `used` to the limit's own rule. `stretch` is 0 if the row is of the current window, and -1 if of
+ *   the one before.
+ * - `present`: what still counts now, by the larger of the two rows.
+ * - `answer`: whether every limit has room and is not blocked.
+ *
+ * The insert writes each limit's row, so that `RETURNING` reports it. An `ends_ms` of 0 marks a row of which nothing
+ * was consumed. A bucket's lifetime avoids two periods exactly, which would make it a window. The second half of the
+ * union saves the rows whose conversion has lost information.
+ */
 const TAKE = `
   WITH ask AS MATERIALIZED (
     SELECT value ->> 0 AS key, value ->> 1 AS kind, value ->> 2 AS count, value ->> 3 AS every,
@@ -136,6 +151,7 @@ function toTakeResult(limits: readonly RateAsk[], result: SqlResult | undefined)
   return { allowed: result?.rows[0]?.allowed === 1, states }
 }
 
+/** Combines a row with its saved row, as `present` does in the statement. */
 function withSavedRow(limit: RateAsk, row: SqlResult['rows'][number]): RateState {
   if (typeof row.saved !== 'string') return toRateState(limit, row)
   const nowMs = Number(row.now_ms)

@@ -1,6 +1,9 @@
 /**
  * The statements for records in SQLite. Each write is a few statements. The first makes the conditional change, and the others
  * apply only if they find the version that it assigned.
+ *
+ * In the writes, ?1 is the space and ?2 the key. A batch first advances `next_number` by its number of writes, so each
+ * write knows its version as an offset from that, which most statements take as ?3.
  */
 import { type EntryWrite, mayCreate } from '../../../core/ports/data/entry-store.ts'
 import type { Addition, RecordWrite } from '../../../core/ports/record-store.ts'
@@ -122,7 +125,11 @@ const intMax = '9223372036854775807'
 const DELETE_IF_EXPIRED = `
   DELETE FROM holdfast_document WHERE space = ?1 AND key = ?2 AND expires_ms <= ${now}`
 
-/** The bounds are checked without leaving 64 bits. ?5: the addend, ?6 and ?7: the bounds or null. */
+/**
+ * The first step of an addition: it assigns the new version if the addition is allowed. The later steps act only if
+ * they find that version. The bounds are checked without leaving 64 bits. ?4: the id, ?5: the addend, ?6 and ?7: the
+ * bounds or null.
+ */
 const ADD = `
   INSERT INTO holdfast_document (space, key, version)
   SELECT ?1, ?2, ${version('?3')} FROM ${current}
@@ -141,6 +148,7 @@ const RECORD_ADDITION = `
   ON CONFLICT (space, key, id) DO UPDATE
     SET answer = excluded.answer, forget_ms = excluded.forget_ms`
 
+/** `answer` is the new sum, or that of an earlier addition with this id, or null if the addition was refused. */
 const ADD_RESULT = `
   SELECT
     CASE WHEN d.version = ${version('?3')} THEN ${storedValue} ELSE (

@@ -1,5 +1,13 @@
 /**
  * The statements of one search of a shard. `+ 0` keeps SQLite from preparing a statement again for each limit.
+ *
+ * A shard has several tables, which the statements know by these aliases:
+ * - `f`: the candidates, from the FTS5 index or from a range of the table `_number`. `f.rowid` is a document's
+ *   position.
+ * - `r`: the narrow table `_rank`, with the id, version, length and repeated words of a document, for scoring.
+ * - `d`: the wide row with its words, terms, fields and body, for what the indexes cannot decide.
+ *
+ * The hits, the total and each facet are one statement each, and all are read in one batch.
  */
 import type {
   FieldValue,
@@ -101,6 +109,7 @@ function matchesSql(plan: Plan, bind: Bind, joins: string, needsRow: boolean): s
   return `${table}_fts f ${row} ${joins} WHERE ${conditions.join(' AND ')}`
 }
 
+/** Most fields have one value, so the first is checked directly, and the list is opened only if it has more. */
 function rangeCheckSql([field, min, max]: Range, bind: Bind): string {
   const between = `* 1.0 BETWEEN ${bind(min)} AND ${bind(max)}`
   return `((d.fields ->> ${bind(`$.${field}[0]`)}) ${between} OR (d.fields ->> ${bind(`$.${field}[1]`)} IS NOT NULL
@@ -136,7 +145,10 @@ function facetSql(plan: Plan, field: string, bind: Bind): string {
 /** Reading the row of a match costs about as much as listing this many documents of a word. */
 const rowCost = 20
 
-/** Each subquery without `f` runs at most once. */
+/**
+ * Whether a match has an optional word. For a rare word, the index lists its documents once; for a common one, the row
+ * of each match is read. Each subquery without `f` runs at most once.
+ */
 function hasOptionalSql(table: string, word: string, bind: Bind): string {
   if (isPrefix(word)) return hasTermSql(word, bind)
   const isRare = `SELECT coalesce((SELECT documents FROM ${table}_word WHERE word = ${bind(word)}), 0) <= ${rowCost} * count FROM found`
@@ -144,6 +156,7 @@ function hasOptionalSql(table: string, word: string, bind: Bind): string {
     (SELECT ${hasTermSql(word, bind)} FROM ${table} d WHERE d.position = f.rowid))`
 }
 
+/** BM25: each word adds `weight / (1 + norm / occurrences)`, where `norm` grows with the document's length. */
 function scoreSql({ table, query }: Plan, bind: Bind): string {
   const { words, optionalWords = [], ranking } = query
   if (words.length + optionalWords.length === 0) return '0.0'
@@ -156,6 +169,7 @@ function scoreSql({ table, query }: Plan, bind: Bind): string {
   return parts.join(' + ')
 }
 
+/** `repeats` lists only the words that occur more than once, each as ` word:count`. */
 function wordCountSql(word: string, bind: Bind): string {
   const label = bind(` ${word}:`)
   const labelIndex = `instr(r.repeats, ${label})`
