@@ -42,6 +42,7 @@ export function bulkApply(
   isAlias: boolean,
   encode: EncodeValue,
 ): SearchShard['apply'] {
+  /** The error of each refused document. A batch never rejects, so each caller looks its own document up here. */
   const failures = new WeakMap<IndexedDocument, unknown>()
   const target = {
     method: 'POST',
@@ -54,6 +55,10 @@ export function bulkApply(
       await hideTombstones(send, alias, index)
   })
 
+  /**
+   * Sends one bulk request, or its halves if it is too large. `newer` receives the stored version of each stale
+   * document.
+   */
   async function write(
     documents: readonly IndexedDocument[],
     newer: Map<string, number>,

@@ -3,6 +3,10 @@
  * name that it waits for, with its wait queue entry in `told`, its deadline in `told_until` and its description in `holder`. All
  * other code sees that row as a free lease. The sweep therefore removes it, and a role that cannot migrate needs
  * no new table.
+ *
+ * A wait queue is the array `line` in the row of the lease. An entry begins with `f` (fair) or `u` (unfair), then `s`
+ * (shared) or `x` (exclusive) and the attempt id. After a space comes the channel that wakes the waiter, and after
+ * another the time at which it began to wait.
  */
 import type { LeaseRequest, PlaceInLine } from '../../core/ports/lease-store.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
@@ -28,8 +32,13 @@ const isOverdue = (entry: string): string =>
   `${deadlineOf(entry)} < case when left(${entry}, 1) = 'u' then now_ms else fair_ms end`
 
 /**
- * Arguments: name, prefix of the rows, own entry or '', time to its deadline, whether the name is about to be free, holder.
- * Two heartbeats of a waiter can arrive in either order, so a deadline never moves back.
+ * Arguments: name, prefix of the rows, own entry or '', time to its deadline, whether the name is about to be free,
+ * holder.
+ *
+ * - `cutoff` decides who is overdue. Unfair waiters are compared with `now_ms`, and fair ones with `fair_ms`. That is
+ *   0, which spares them all, unless the name is about to be free and the sender is not late itself.
+ * - `beat` writes the sender's deadline. Two heartbeats of a waiter can arrive in either order, so it never moves back.
+ * - `pruned` removes the overdue waiters other than the sender, but only once the first in the queue is overdue.
  */
 const heartbeatStatement = `
 with cutoff as (

@@ -88,6 +88,7 @@ export function acknowledgements(options: AcknowledgementOptions): Acknowledgeme
     const { copy, otherwiseInMs } = action
     const copied = copy === undefined ? 'done' : await retryWhileHeld(entry, copying, copy)
     if (copied === 'refused') {
+      // The stream keeps the message either way. That counts as settled only if the caller allowed for it.
       return (await nak(entry, otherwiseInMs ?? refusedCopyMs)) && otherwiseInMs !== undefined
     }
     return copied === 'done' && confirm(entry)

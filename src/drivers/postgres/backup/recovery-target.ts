@@ -71,6 +71,7 @@ async function findTargetLsn(
       // A large transaction may fill these files, in which case the commit is in an earlier one.
       if (isAll || !(error instanceof CorruptDataError)) throw error
     })
+    // Read more files, unless these begin well before the target.
     if (!scanned || (!isAll && scanned.firstMs > recovery.atMs - reorderedMaxMs)) continue
     const { lastLsn = baseEnd } = scanned
     const isAfterBase = scanned.lastLsn !== undefined && parseLsn(lastLsn) >= parseLsn(baseEnd)
@@ -81,6 +82,10 @@ async function findTargetLsn(
   }
 }
 
+/**
+ * Reads the transaction records of `files` until one ended at or after `atMs`, and returns the LSN of the record before
+ * it. Throws `CorruptDataError` if the log ends first.
+ */
 async function scan(
   programs: string,
   folder: string,
@@ -102,6 +107,8 @@ async function scan(
       const endedMs = Date.parse(`${day}T${clock}Z`)
       const isPrepare = kind === 'PREPARE'
       if (!isPrepare && firstMs === Infinity) firstMs = endedMs
+      // A record without a time gives NaN, and counts as earlier. A PREPARE ends no transaction, so it never stops the
+      // scan.
       if (!(endedMs >= atMs)) lastLsn = lsn
       else if (!isPrepare) return { firstMs, lastLsn }
     }

@@ -1,5 +1,8 @@
 /**
  * The plain SQL statements for queues in Postgres. `../routines/queues.sql` has the stored functions.
+ *
+ * The state of a message is a letter: `r` ready, `l` delayed (later), `b` blocked behind another message with its key,
+ * `f` in flight, `d` dead. Ready and blocked messages count against `length_max`.
  */
 import { pollPrefix } from '../connection/deferred-notifications.ts'
 

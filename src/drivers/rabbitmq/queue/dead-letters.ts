@@ -50,6 +50,11 @@ export function createDeadLetters(broker: Broker, queue: OpenedQueue): DeadLette
     listing = undefined
   }
 
+  /**
+   * Scans for the dead letters after the position `after`. The queue is not in order of position, so all are read and
+   * then sorted. Whenever the bodies exceed `cacheLengthMax`, the later half is dropped, but at least `limit` are kept.
+   * The scan's callback always returns `false`, which leaves the letter in the queue.
+   */
   async function collect(after: string, limit: number): Promise<Omit<Listing, 'after' | 'expiry'>> {
     const letters = new Map<string, DeadLetter>()
     let length = 0

@@ -43,9 +43,13 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
   const { commands, publisher, runtime } = broker
   const { clock, timers } = runtime
   const outage = broker.outages(`keeping the settings in the RabbitMQ queue "${register}"`)
+  /** The settings as last read or written, or the defaults. */
   let cached: StoredSettings = { ...queueDefaults, version: 0, waitSteps: [] }
+  /** Changes that are not stored yet. `update` replaces the object, so a save can tell whether more arrived meanwhile. */
   let unsaved: Partial<QueueSettings> = {}
+  /** The delay steps that this process added. Every save merges them in. */
   const steps = new Set<number>()
+  /** Until then `read` answers from `cached`. Negative infinity before the first attempt has ended. */
   let freshUntilMs = Number.NEGATIVE_INFINITY
 
   function withLocalChanges(stored: StoredSettings): StoredSettings {
