@@ -82,7 +82,7 @@ function expectRefused(name: string, otherwise: string, reason: string): void {
 
 it('each has at most 80 lines and is expected here', () => {
   const expected = examplesWithOutput.filter(
-    (name) => !name.includes('/') && !['checkout', 'microservices'].includes(name),
+    (name) => !name.includes('/') && !['checkout', 'flash-sale', 'microservices'].includes(name),
   )
   expect(programs.toSorted()).toEqual(expected.map((name) => `${name}.mjs`).toSorted())
   for (const name of programs) {
