@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 const titleOf = (text) => text.split('\n')[0]
 
 function parseSection(text) {
-  const items = [...text.matchAll(/^- \[(.+?)\]\((.+?)\): (.+)$/gm)]
+  const items = [...text.matchAll(/^(?:-|\d+\.) \[(.+?)\]\((.+?)\): (.+)$/gm)]
   return {
     title: titleOf(text),
     pages: items.map(([, title, path, covers]) => ({ title, path, covers })),

@@ -52,9 +52,9 @@ writeReference()
 tool('vitepress', 'build')
 
 const table = contents(join(docs, 'README.md'))
-const paths = table.parts
-  .flatMap(({ sections }) => sections)
-  .flatMap(({ pages }) => pages.map(({ path }) => path))
+const listed = table.parts.flatMap(({ sections }) => sections).flatMap(({ pages }) => pages)
+// A page of the newcomer's path is also listed under its area.
+const paths = [...new Set(listed.map(({ path }) => path))]
 for (const path of paths) cpSync(join(docs, path), join(site, path))
 writeFileSync(join(site, 'llms.txt'), llmsText(table, ''))
 writeFileSync(

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
 import { parse as parseYaml } from 'yaml'
 import { commands } from '../../src/tools/cli/commands.ts'
-import { filesBelow, pages, read, root, samples } from './samples.ts'
+import { filesBelow, pages, read, root, samples, withoutComments } from './samples.ts'
 
 const prose = (page: string): string => read(page).replace(/^```[\s\S]*?^```$/gm, '')
 
@@ -98,4 +98,31 @@ it('every error code has a section in the reference', () => {
   )
   expect(anchorsOf('docs/reference/errors.md')).toEqual(expect.arrayContaining([...codes]))
   expect(codes).toContain('outcome-unknown')
+})
+
+it('the README gives each feature the maturity that the page of limits does', () => {
+  const rowsOf = (text: string) => text.split('\n').filter((line) => line.startsWith('| '))
+  const namesIn = (cell: string) =>
+    cell.replace(/\[(.+?)\]\(.+?\)/g, '$1').match(/[^, ][^,]*[^, ]/g) ?? []
+  const levels = rowsOf(read('docs/limits.md'))
+  const [, features] = /^## Features$([\s\S]+?)^## /m.exec(read('README.md'))
+  const areas = rowsOf(features).slice(2)
+
+  for (const [index, level] of ['Stable', 'Beta'].entries()) {
+    const rated = namesIn(levels.find((row) => row.startsWith(`| **${level}**`)).split('|')[3])
+    const named = areas.flatMap((row) => namesIn(row.split('|')[index + 2]))
+    expect(named).not.toEqual([])
+    expect(
+      named.filter((name) => !rated.includes(name)),
+      level,
+    ).toEqual([])
+  }
+})
+
+it('the Chinese tutorial has the code of the English one, which its test runs', () => {
+  const codeOf = (page: string) =>
+    samples()
+      .filter(({ place }) => place.startsWith(`${page}:`))
+      .map(({ code }) => withoutComments(code))
+  expect(codeOf('docs/tutorial.zh-CN.md')).toEqual(codeOf('docs/tutorial.md'))
 })

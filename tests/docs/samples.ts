@@ -91,7 +91,7 @@ export function shown({ code }: Sample): readonly string[] {
   return [...code.matchAll(/console\.log\(.*\),? \/\/ (.*)$/gm)].map(([, line = '']) => line)
 }
 
-/** Removes the comments that fill a line, so that a translated page can be compared with its source. */
+/** Removes comments of one line, so that a translated page can be compared with its source. */
 export function withoutComments(code: string): string {
-  return code.replace(/^ *(\/\/ .*|\/\*\* .* \*\/)\n/gm, '')
+  return code.replace(/^ *(\/\/ .*|\/\*\* .* \*\/)\n| +(\/\/|#) .*/gm, '')
 }

@@ -1,4 +1,4 @@
-/** Runs the programs of the README in a project that has installed the package. Only their addresses are replaced. */
+/** Runs the programs of the README and the tour in a project that has installed the package. Only their addresses are replaced. */
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -42,7 +42,7 @@ export async function expectReadmeExamples(app: Project) {
   }).listen(0, '127.0.0.1')
   await once(services, 'listening')
   try {
-    for (const program of programsOf('README.md')) {
+    for (const program of ['README.md', 'docs/tour.md'].flatMap(programsOf)) {
       const code = program.code
         .replaceAll('http://', `http://127.0.0.1:${services.address().port}/`)
         .replace(/postgres:\/\/db-(\w)\/shop/g, (_, name) => urlOf(name))

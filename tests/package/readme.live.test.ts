@@ -18,11 +18,14 @@ it('the Chinese README has the same examples after the first', () => {
       .slice(1)
       .map(({ code }) => code),
   )
-  expect(english).toHaveLength(3)
+  expect(english).toHaveLength(1)
   expect(chinese).toEqual(english)
 })
 
-it('the examples of both READMEs compile as strict TypeScript', { timeout: 300_000 }, () => {
-  const programs = ['README.md', 'README.zh-CN.md'].flatMap(programsOf).map(({ code }) => code)
-  expect(compile(programs)).toEqual(Array(8).fill(''))
+it('the examples of both READMEs and the tour compile as strict TypeScript', {
+  timeout: 300_000,
+}, () => {
+  const pages = ['README.md', 'README.zh-CN.md', 'docs/tour.md']
+  const programs = pages.flatMap(programsOf).map(({ code }) => code)
+  expect(compile(programs)).toEqual(Array(6).fill(''))
 })
