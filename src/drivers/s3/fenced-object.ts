@@ -79,7 +79,11 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
   requireInteger('timeoutMs', timeoutMs, 100, 3_600_000)
   const objects = s3Objects(client, bucket, { timeoutMs })
 
-  /** @param onUnknownOutcome Called for a rejected write of which an earlier attempt may have been applied. */
+  /**
+   * Reads the object, compares the tokens, and writes this token with `newText`, or with the stored text if there is
+   * none. Starts again if the object changed in between. Returns the text that the object then holds.
+   * @param onUnknownOutcome Called for a rejected write of which an earlier attempt may have been applied.
+   */
   async function fencedAccess(
     newText?: string,
     onUnknownOutcome?: () => void,

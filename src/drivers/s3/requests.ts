@@ -92,7 +92,13 @@ export function read<Reply>(
   })
 }
 
-/** Repeats a write that met a concurrent one (409), as S3 asks: that answer says nothing about the precondition. */
+/**
+ * Repeats a write that met a concurrent one (409), as S3 asks: that answer says nothing about the precondition. A write
+ * refused for clock skew is repeated once.
+ *
+ * `mayBeApplied` covers all attempts, including the SDK's own retries. It becomes true, and stays so, once an attempt
+ * fails without proof that it had no effect.
+ */
 export function write<Name extends 'putObject' | 'deleteObject', Reply>(
   request: S3Request,
   timing: Timing,
@@ -113,8 +119,8 @@ export function write<Name extends 'putObject' | 'deleteObject', Reply>(
       } catch (cause) {
         const status = statusOf(cause)
         const attempts = Object(cause).$metadata?.attempts ?? 1
-        const isUnseen = attempts > Math.max(1, failures.length)
-        mayBeApplied ||= isUnseen || ![cause, ...failures].every(isNotApplied)
+        const hasUnseenAttempts = attempts > Math.max(1, failures.length)
+        mayBeApplied ||= hasUnseenAttempts || ![cause, ...failures].every(isNotApplied)
         const isGone = isAbsent(cause) && ('IfMatch' in input || method === 'deleteObject')
         if (status === 412 || isGone) return { exists: !isGone, isInDoubt: mayBeApplied }
         if (isClockSkew(cause) && skews === 0) {

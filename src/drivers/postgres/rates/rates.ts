@@ -49,6 +49,10 @@ export function postgresRates(
   connection: PostgresConnection,
   { namespace, timers }: RateOptions,
 ): RateStore {
+  /**
+   * The names are short because they are sent with every request: `n` is the index in the request, `k` the key, `a` the
+   * algorithm, `c` the count, `e` the period, `m` the capacity and `t` the cost.
+   */
   const encodeLimit = (limit: RateAsk, index: number): object => {
     const { key, algorithm, count, everyMs, cost } = limit
     const identity = { n: index, k: scopeOf(namespace, key), a: algorithmCodes[algorithm] }

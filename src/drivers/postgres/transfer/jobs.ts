@@ -45,6 +45,11 @@ const partBytes = (type: PartType): string =>
 const jobById = (id: string): string =>
   `lateral (select key, id, seq, entries, outputs from holdfast_job where key = $1::text || (${id}) limit 1) job`
 
+/**
+ * One page of jobs. $1 is the scope, and $2 to $4 the cursor before the page. `page` steps from job to job and sums
+ * their items and bytes until a limit is reached; its first row is only the cursor. The outer query then reads each
+ * job.
+ */
 const JOBS = `
   with recursive page (at_status, at_changed, at_id, items, bytes) as (
     select $2::text collate "C", $3::bigint, $4::text collate "C", 0::bigint, 0::bigint
@@ -67,6 +72,7 @@ const JOBS = `
 const partsSql = (type: PartType): string => `
   select job.id, part.* from unnest((select $2::text::text[])) as given, ${jobById('given')}, ${allParts(type)} order by position`
 
+/** One page of the entries or output values of job $2, after position $3. */
 const partsAfterSql = (type: PartType): string => `
   with recursive page (position, value, name, items, bytes) as (
     select $3::int, null::text, null::text collate "C", 0, 0

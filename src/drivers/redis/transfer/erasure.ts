@@ -17,7 +17,7 @@ import { scanKeys } from './scan.ts'
 /** A value can be a megabyte. */
 const readsAtOnce = 32
 
-/** ARGV: key. */
+/** Removes every trace of a record, if it has expired. ARGV: key. */
 const purgeScript = allowOom(`${readClock}
 local versions, values, names, due, ends = unpack(KEYS)
 local expires = call('ZSCORE', ends, ARGV[1])

@@ -114,6 +114,7 @@ function requireValue(value: string, retainMs: number, bytesMax: number): void {
   requireLength('value', value, bytesMax)
   requireWellFormed('value', value)
   requireNoNul('value', value)
+  // A UTF-16 code unit takes at most three bytes of UTF-8, so most values need no encoding.
   if (value.length * 3 <= bytesMax) return
   const { length } = new TextEncoder().encode(value)
   if (length <= bytesMax) return

@@ -57,6 +57,14 @@ export const keepsLaterEntries = ({ keepsLater, clears, seen }: JobWrite): boole
 export const successorOf = (move: JobMove | undefined): JobSuccessor | undefined =>
   move?.to === 'delete' ? move.successor : undefined
 
+/**
+ * Checks the conditions of a write, in this order:
+ *
+ * 1. `repeated`: its journal key or its receipt shows that it was applied before.
+ * 2. `refused`: the lease, the status or the state of the job is not what it requires.
+ * 3. `behind`: the journal has another length than the writer saw. A write that keeps later entries allows a longer
+ *    one.
+ */
 export function decideOutcome(
   write: JobWrite,
   job: WriteTarget,

@@ -69,6 +69,8 @@ export function rateStore(
     capabilities: engine.capabilities,
     async take(rules) {
       requireRateRules(rules)
+      // Takes and changes have separate batchers. Without this wait, a take could overtake an earlier change of its
+      // key.
       if (changing.size > 0) await Promise.allSettled(rules.map(({ key }) => changing.get(key)))
       return take(rules)
     },

@@ -38,7 +38,10 @@ export interface QueueWriter {
   addIds(queue: string, ids: readonly MessageIdItem[]): Promise<unknown>
 }
 
-/** `after` is a message's place until all messages are read, and then belongs to the ids. */
+/**
+ * A queue is read as its head, then its messages, then its remembered ids. `read` counts the messages so far, out of
+ * `messages`. `after` is a message's place until all are read, and then belongs to the ids.
+ */
 interface Cursor {
   readonly after?: string | undefined
   readonly read: number
@@ -54,6 +57,7 @@ export function queueCollection(reader: QueueReader, writer: QueueWriter): Colle
     const { start, positionMin, positionMax, ...head } = await reader.summary(queue)
     return {
       items: [
+        // Dead letter positions are renumbered from 1. Without dead letters, `positionMax` stays 0.
         { type: 'queue', ...head, positionMax: positionMax && positionMax - positionMin + 1 },
       ],
       next: encodeCursor({ after: start, read: 0, messages: head.messages, positionMin }),

@@ -34,6 +34,10 @@ const READ = `
   SELECT c.value, c.ends_ms - ${nowForReads} AS left_ms FROM json_each(?4) asked
   LEFT JOIN holdfast_cache c ON c.space = asked.value ->> 0 AND c.key = asked.value ->> 1
   ORDER BY asked.key`
+/**
+ * Takes the fill lease, unless another is live or the value lasts longer than `staleMs` (?5). ?3 is the token and ?4
+ * its lifetime.
+ */
 const CLAIM = `
   INSERT INTO holdfast_cache (space, key, token, token_ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)
   ON CONFLICT (space, key) DO UPDATE SET token = ?3, token_ends_ms = excluded.token_ends_ms
@@ -63,6 +67,7 @@ const SURPLUS = `
 const LAST_POSITION =
   'SELECT coalesce(max(position), 0) AS position FROM holdfast_cache_change WHERE space = ?1'
 const APPEND = `INSERT INTO holdfast_cache_change VALUES (?1, (${LAST_POSITION}) + 1, ?2)`
+/** Leaves a gap in the log, which makes every watcher discard all keys. */
 const SKIP_POSITION = `INSERT INTO holdfast_cache_change VALUES (?1, (${LAST_POSITION}) + 2, '[]')`
 const TRIM = `
   DELETE FROM holdfast_cache_change WHERE space = ?1 AND position <= (${LAST_POSITION}) - ${changesMax}`
@@ -187,6 +192,7 @@ export function sqliteCacheEngine(
       const statements = [bind(LAST_POSITION, scope(space)), bind(CHANGES, scope(space), from)]
       const [end, newChanges] = await run({ statements, mode: 'read' })
       const position = String(end?.rows[0]?.position)
+      // Rows are missing if the log was trimmed or reset since `after`, so any key may have changed.
       if (newChanges?.rows.length !== Number(position) - from) return { position, keys: 'all' }
       return {
         position,

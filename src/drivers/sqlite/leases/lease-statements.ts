@@ -4,6 +4,10 @@
  *
  * The clock is read before the batch is sent. A stale reading is safe: it refuses a name that has just expired, and ends a new
  * lease earlier.
+ *
+ * `holdfast_lease_holder` has a row for each holder. An exclusive lock uses slot 0, and any other holder uses its token
+ * as the slot. `holdfast_lease_place` has a row for each waiter, in the order of `place`. A waiter that was woken has a
+ * turn: it must retry before `turn_ms`, or it counts as dead.
  */
 import { type LeaseRequest, overtakingMsMax } from '../../../core/ports/lease-store.ts'
 import type { SqlStatement } from '../../../core/runtime/sql.ts'
@@ -158,6 +162,10 @@ const isHeld = `EXISTS (
   SELECT 1 FROM holdfast_lease_holder AS mine WHERE mine.key = ?1 AND mine.attempt = ?2)`
 const ownPosition = 'SELECT place FROM holdfast_lease_place WHERE key = ?1 AND attempt = ?2'
 
+/**
+ * Grants the lease if there is room and no waiter with priority is ahead. ?1 to ?6: key, attempt, holder, end,
+ * capacity, now.
+ */
 const grantSql = `
   INSERT INTO holdfast_lease_holder (key, slot, token, attempt, holder, until_ms, capacity)
   SELECT ?1, CASE ?5 WHEN 1 THEN 0 ELSE last END, last, ?2, ?3, ?4, ?5 FROM holdfast_lease_token
@@ -167,7 +175,10 @@ const grantSql = `
       WHERE ahead.key = ?1 AND ${hasPriority('?6')} AND ahead.attempt <> ?2
         AND ahead.place < coalesce((${ownPosition}), 9223372036854775807))`
 
-// Adds a waiter, or renews it, since a retry shows that it is alive. If it was refused during its turn, it gets another later.
+/**
+ * Adds a waiter, or renews it, since a retry shows that it is alive. If it was refused during its turn, it gets another
+ * later. ?1 to ?6: key, attempt, whether it is fair, capacity, now, the most waiters.
+ */
 const enqueueSql = `
   INSERT INTO holdfast_lease_place (place, key, attempt, fair, capacity, until_ms)
   SELECT ${positionStep} * max(CAST(?5 * 1000 AS INTEGER),
@@ -178,6 +189,9 @@ const enqueueSql = `
       OR (SELECT count(*) FROM holdfast_lease_place WHERE key = ?1) < ?6)
   ON CONFLICT (key, attempt) DO UPDATE SET until_ms = excluded.until_ms, turn_ms = NULL`
 
+/**
+ * The attempt's lease, if it has one; when the first lease and the first turn end; and whether it is in the wait queue.
+ */
 const acquireResultSql = `
   SELECT
     (SELECT token FROM holdfast_lease_holder WHERE key = ?1 AND attempt = ?2) AS token,

@@ -7,6 +7,7 @@ import type { PageRequest, PlacedEntry } from '../../shared/logs/log-engine.ts'
 import { now } from '../due-clock.ts'
 import { holderClaims } from './group-statements.ts'
 
+/** Reserves ?3 numbers in partition ?2 of log ?1. A new partition starts at 1,024 times the clock, not at 0. */
 const RESERVE_NUMBERS = `
   INSERT INTO holdfast_log_partition (log, partition, before_first, last)
   SELECT ?1, ?2, 1024 * clock_ms, 1024 * clock_ms + ?3 FROM holdfast_counter WHERE true
@@ -101,6 +102,7 @@ export const newestSql = `
 /** The most entries that one sweep deletes from a partition, so that it holds the write lock only briefly. */
 const removedMax = 2_000
 
+/** Deletes the entries beyond `length_max`, and those older than `retain_ms` that every holder group has passed. */
 const SWEEP = `
   DELETE FROM holdfast_log_entry WHERE (log, partition, number) IN (
     SELECT e.log, e.partition, e.number

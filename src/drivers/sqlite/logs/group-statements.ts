@@ -1,6 +1,9 @@
 /**
  * The statements for consumer groups in SQLite: partition ownership and checkpoints. Times are on the machine's monotonic
  * clock, and members and claims of another boot count as expired.
+ *
+ * In most statements ?1 is the log and ?2 the name of the group. A claim is the row of one partition in one group. Its
+ * epoch grows with each claim and release, which fences the commits of an earlier owner.
  */
 import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { HeartbeatRequest, PartitionClaim } from '../../shared/logs/log-engine.ts'
@@ -37,6 +40,7 @@ const RENEW_CLAIMS = `
   UPDATE holdfast_log_claim SET boot = ?3, until_ms = ?4
   WHERE group_id = ${GROUP} AND ${isClaimIn('?5')} RETURNING partition`
 
+/** How many partitions member ?3 should own. The remainder goes to the first members by name. */
 const SHARE = `(
   SELECT l.partitions / m.members + (m.rank < l.partitions % m.members)
   FROM holdfast_log l CROSS JOIN (
@@ -44,7 +48,10 @@ const SHARE = `(
     FROM holdfast_log_member WHERE group_id = ${GROUP}) m
   WHERE l.id = ?1)`
 
-/** ?6 lists the claims that the member keeps, and ?7 all claims that it holds. */
+/**
+ * Claims expired partitions, and those that the member no longer knows it has, up to its share. ?3 to ?8: member, boot,
+ * now, the claims that it keeps, all claims that it holds, the end of the new claims.
+ */
 const CLAIM_PARTITIONS = `
   UPDATE holdfast_log_claim SET epoch = epoch + 1, member = ?3, boot = ?4, until_ms = ?8
   WHERE group_id = ${GROUP} AND partition IN (

@@ -40,10 +40,12 @@ const activeGuards = processWide(
 export function guardConnection(connection: SyncSqlite): GuardedConnection {
   const control = transactionControl('sqlite')
   let state: 'open' | 'committed' | 'rolled-back' = 'open'
+  /** Set once SQLite has rolled the transaction back on an error. Every later call of the work throws it. */
   let lost: InvalidArgumentError | undefined
   const hasEnded = (): boolean => isInTransaction(connection) === false
   // The savepoint ends with its transaction, so it also reveals a COMMIT that a BEGIN follows.
   const setSavepoint = (): void => execute(connection, 'SAVEPOINT holdfast_work')
+  /** The cached answer of `isSameTransaction`, which can release the savepoint only once. */
   let isSame: boolean | undefined
   setSavepoint()
 
@@ -75,6 +77,7 @@ export function guardConnection(connection: SyncSqlite): GuardedConnection {
   }
   activeGuards.set(connection, { run, rewrite: control.rewrite })
 
+  /** The statement looks up the guard on each call. With no transaction open, it runs only if its own was committed. */
   function prepare(sql: string, options: unknown[]): object {
     const isControlStatement = control.concerns(sql)
     const prepared: object = Reflect.apply(connection.prepare, connection, [sql, ...options])
