@@ -2,7 +2,7 @@
  * Portable dumps of a store, as gzipped JSON.
  *
  * A server's clock cannot be set, so `load` moves the expiry of records and cache entries forward by the age of the dump. Leases and due
- * times are left to pass, as after an outage. With `keepsLeases`, those whose holders the reader checks are extended. Nothing else is changed.
+ * times are left to pass, as after an outage. With `keepsLeases`, a server's leases whose holders the reader checks are extended. Nothing else is changed.
  */
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -32,8 +32,9 @@ const files = {
 
 function inFile({ address }, sql) {
   const database = new DatabaseSync(join(address.folder, 'holdfast.db'))
-  database.exec(sql)
+  const rows = database.prepare(sql).all()
   database.close()
+  return rows
 }
 
 /** @returns the statements that fill the connection's current database. */
@@ -61,14 +62,15 @@ async function dumpMariadbDatabase(rows) {
 
 const hasCache = (schema) => /\bholdfast_cache\b/.test(schema)
 
-/** The leases of `program/0.6/coordination-kinds.mjs`. Their waiters, gates and sessions are left to expire. */
-const checkedLeases = ':(waiters|lifts|resizers):(lock|read-write|semaphore|election)/'
+/** The leases that the reader finds and evicts. Their waiters, gates and sessions are left to expire. */
+const checkedLeases =
+  ':((waiters|lifts|resizers):(lock|read-write|semaphore|election)|shop:lock/invoice)/'
 const checkedRedisKeys = new RegExp(`${checkedLeases}[^}]*\\}(:notes)?$`)
 const dayMs = 86_400_000
 
 const engines = {
   // Its member runs on the reader's clock.
-  cluster: files,
+  cluster: { ...files, bootOf: () => 'any' },
   // Its cache runs on the reader's clock.
   sqlite: {
     dump(store) {
@@ -79,6 +81,7 @@ const engines = {
       files.load(store, data)
       inFile(store, `UPDATE holdfast_document SET expires_ms = expires_ms + ${ageMs}`)
     },
+    bootOf: (store) => inFile(store, 'SELECT boot FROM holdfast_lease_token')[0].boot,
   },
   postgres: {
     async dump(store) {
@@ -191,16 +194,17 @@ export async function saveDump(version, store, written) {
 }
 
 /**
- * @param options.keepsLeases asks for the leases that the reader checks to be still held. Only a server can do that, because a
- * reboot ends the leases of a file.
+ * @param options.keepsLeases asks for the leases that the reader checks to be still held. A server's are extended. For files,
+ * the reader gets a stopped clock of the writer's boot, because a reboot ends their leases.
  * @returns what the reader needs.
  */
 export async function loadDump(version, store, { keepsLeases = false } = {}) {
   const bytes = fs.readFileSync(dumpFile(version, store.engine))
   const { data, facts, writtenAtMs } = JSON.parse(gunzipSync(bytes))
-  const { load, extendLeases } = engines[store.engine]
+  const { load, extendLeases, bootOf } = engines[store.engine]
   await load(store, data, Math.max(0, Date.now() - writtenAtMs))
-  const areLeasesHeld = keepsLeases && extendLeases !== undefined
-  if (areLeasesHeld) await extendLeases(store, Date.now() + dayMs, data)
-  return { facts, writtenAtMs, areLeasesHeld }
+  if (!keepsLeases) return { facts, writtenAtMs }
+  await extendLeases?.(store, Date.now() + dayMs, data)
+  const stoppedClock = bootOf && { wallMs: writtenAtMs, bootId: bootOf(store) }
+  return { facts, writtenAtMs, areLeasesHeld: true, stoppedClock }
 }

@@ -7,13 +7,14 @@ import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 import { holdfast } from 'holdfast'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
+import { openStoppedCopy } from './crash-site.mjs'
 import { openEngine } from './engines.mjs'
 import { isAtLeast, kindsOf } from './kinds.mjs'
 
 const [mode, file] = process.argv.slice(2)
 const request = readFileSync(file, 'utf8')
 const { engine, address, options, webhookPort, only } = JSON.parse(request)
-const { release, facts: written, writtenAtMs, areLeasesHeld } = JSON.parse(request)
+const { release, facts: written, writtenAtMs, areLeasesHeld, stoppedClock } = JSON.parse(request)
 
 // The reader's clock starts a minute after the writer stopped, so old dumps do not age.
 const offsetMs = writtenAtMs === undefined ? 0 : Math.min(0, writtenAtMs + 60_000 - Date.now())
@@ -23,6 +24,8 @@ function newRuntime(settings) {
 }
 const runtime = newRuntime()
 
+// The copy is made before the store is opened, which ends the writer's leases.
+const newStoppedNode = stoppedClock && (await openStoppedCopy(engine, address, stoppedClock))
 const reopen = () => openEngine(engine, address, { runtime, options })
 const { drivers, ports, own } = await reopen()
 const complain = (name, fields) => process.stderr.write(`${name} ${inspect(fields)}\n`)
@@ -47,6 +50,7 @@ const context = {
   own,
   webhookPort,
   areLeasesHeld,
+  newStoppedNode,
 }
 
 const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not, lastWriter }]) =>

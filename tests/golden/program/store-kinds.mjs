@@ -2,6 +2,7 @@
  * What the ports store. A kind's `write` returns facts for its `read`, whose result must equal `expected`.
  * Once a release has written a kind, its name and what it expects must not change; add another kind.
  */
+import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import { refuse } from 'holdfast'
 import { schedule } from 'holdfast/compute'
@@ -10,6 +11,7 @@ import { central, searchIndex, sessions } from 'holdfast/data'
 import { queue, topic, webhook } from 'holdfast/messaging'
 import { limiter, tokenBucket } from 'holdfast/resilience'
 import { idempotency, saga, tcc } from 'holdfast/transactions'
+import { evictHolders } from './crash-site.mjs'
 import { all, gate, until, yearMs } from './waiting.mjs'
 
 const text = 'Grüße 肥皂 🐙 \\ \' "'
@@ -249,11 +251,17 @@ const coordination = {
   'fencing tokens': {
     needs: ['leases'],
     expected: { hasGrown: true },
-    define({ node }, facts) {
-      const acquire = () => lock(node, 'invoice', { ttlMs: 5_000 }).acquire('42')
+    define({ node, newStoppedNode, areLeasesHeld }, facts) {
+      const define = (owner) => lock(owner, 'invoice', { ttlMs: 5_000 })
+      const invoices = define(node)
+      const acquire = () => invoices.acquire('42')
       return {
         write: async () => ({ token: String((await acquire()).token) }),
-        read: async () => ({ hasGrown: (await acquire()).token > BigInt(facts.token) }),
+        async read() {
+          const held = newStoppedNode ? define(newStoppedNode()) : invoices
+          if (areLeasesHeld) await evictHolders(held, '42', [facts.token])
+          return { hasGrown: (await acquire()).token > BigInt(facts.token) }
+        },
       }
     },
   },
@@ -304,12 +312,19 @@ const coordination = {
   'members that crashed': {
     needs: ['registry'],
     expected: ['read'],
-    define({ node, mode }) {
-      const tills = membership(node, 'tills', { detector: leased({ ttlMs: 5_000 }) })
-      const joined = () => tills.current().map(({ metadata }) => metadata.by)
+    define({ node, newStoppedNode, mode }) {
+      const define = (owner) => membership(owner, 'tills', { detector: leased({ ttlMs: 5_000 }) })
+      const tills = define(node)
+      const joined = (group = tills) => group.current().map(({ metadata }) => metadata.by)
       return {
         write: async () => void (await tills.join({ by: mode })),
         async read() {
+          if (newStoppedNode) {
+            const stopped = newStoppedNode()
+            const crashed = define(stopped)
+            await stopped.start()
+            assert.deepEqual(joined(crashed), ['write'])
+          }
           await tills.join({ by: mode })
           await until(() => joined().includes(mode) && !joined().includes('write'))
           return joined()
@@ -317,15 +332,25 @@ const coordination = {
       }
     },
   },
-  // A limit refills with the server's clock, so an old dump only shows that its row is usable.
+  // A limit refills with the server's clock, so an old dump of a server only shows that its row is usable.
   'rate limits': {
     needs: ['rates'],
     expected: { allowed: true },
-    define({ node }) {
+    define({ node, newStoppedNode }) {
       const rate = tokenBucket({ count: 5, everyMs: 3_600_000 })
-      const calls = limiter(node, 'calls', { rate, outage: 'refuse' })
+      const define = (owner) => limiter(owner, 'calls', { rate, outage: 'refuse' })
+      const calls = define(node)
       const take = async () => ({ allowed: (await calls.take('ann')).allowed })
-      return { write: take, read: take }
+      return {
+        write: take,
+        async read() {
+          if (newStoppedNode) {
+            const { remaining } = await define(newStoppedNode()).take('ann')
+            assert.equal(remaining, 3)
+          }
+          return take()
+        },
+      }
     },
   },
 }

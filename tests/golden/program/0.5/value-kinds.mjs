@@ -1,4 +1,5 @@
 /** Stores, caches, sessions and limiters. See `../store-kinds.mjs` for the form. */
+import assert from 'node:assert/strict'
 import { promisify } from 'node:util'
 import { lossless } from 'holdfast/codecs'
 import { cache, central, sessions, store } from 'holdfast/data'
@@ -146,23 +147,30 @@ export const kinds = {
       }
     },
   },
-  // A limit refills with the server's clock, so an old dump only shows that the rows of both rules are usable.
+  // A limit refills with the server's clock, so an old dump of a server only shows that the rows of both rules are usable.
   'rate limits whose rule has changed': {
     needs: ['rates'],
     expected: [true, true],
-    define({ node }) {
+    define({ node, newStoppedNode }) {
       const rates = [
         slidingWindow({ count: 100, everyMs: 30 * dayMs }),
         tokenBucket({ count: 5, everyMs: dayMs }),
       ]
-      const exports = limiter(node, 'exports', { rate: rates[0], outage: 'refuse' })
+      const define = (owner) => limiter(owner, 'exports', { rate: rates[0], outage: 'refuse' })
+      const exports = define(node)
       const take = async (rate, cost) => (await exports.take('ann', { rate, cost })).allowed
       return {
         async write() {
           await take(rates[0], 3)
           await take(rates[1], 1)
         },
-        read: async () => [await take(rates[1], 1), await take(rates[0], 1)],
+        async read() {
+          if (newStoppedNode) {
+            const { remaining } = await define(newStoppedNode()).take('ann', { rate: rates[1] })
+            assert.equal(remaining, 0)
+          }
+          return [await take(rates[1], 1), await take(rates[0], 1)]
+        },
       }
     },
   },

@@ -1,6 +1,7 @@
 /**
  * Locks, semaphores, elections and rules. See `../store-kinds.mjs` for the form. Tokens follow the clock, so they would
- * also grow on an empty store. With `areLeasesHeld`, the reader therefore first finds the writer's leases, and evicts them.
+ * also grow on an empty store. With `areLeasesHeld`, the reader therefore first finds the writer's leases, and evicts them:
+ * on a server in the store itself, and for files in the copy of `../crash-site.mjs`.
  */
 import assert from 'node:assert/strict'
 import { dynamicRules } from 'holdfast'
@@ -8,23 +9,15 @@ import { election, fence, lock, readWriteLock, semaphore } from 'holdfast/coordi
 import { policy, timeout } from 'holdfast/resilience'
 import { discovery, registration } from 'holdfast/services'
 import { text } from '../0.3/shared.mjs'
+import { evictHolders, holdersOf, tokensOf } from '../crash-site.mjs'
 import { all, gate, until, yearMs } from '../waiting.mjs'
 
 const ttlMs = 5_000
 const withWaitQueues = { needs: ['leases'], not: ['s3'] }
-const tokensOf = (held) => held.map(({ token }) => String(token))
 const haveGrown = (held, tokens) => held.map(({ token }, at) => token > BigInt(tokens[at]))
-const holdersOf = async (locks, key) => (await locks.inspect(key)).holders
 /** The Raft cluster does not list its waiters. */
 const hasWaiter = (locks, key) =>
   until(async () => (await locks.inspect(key)).waiters?.length !== 0)
-
-/** Checks that the holders with these tokens keep others out, and then ends their leases. */
-async function evictHolders(locks, key, tokens) {
-  assert.deepEqual(tokensOf(await holdersOf(locks, key)), tokens)
-  assert.equal(await locks.tryAcquire(key), undefined)
-  await locks.evict(key)
-}
 
 export const kinds = {
   // The reader's token is rejected only if its key has the same stored form.
@@ -59,9 +52,9 @@ export const kinds = {
   'waiters with priority, and the records of their waits': {
     ...withWaitQueues,
     expected: [true, true, true, true],
-    define({ newNode, areLeasesHeld }, facts) {
-      function define() {
-        const node = newNode({ namespace: 'waiters' })
+    define({ newNode, newStoppedNode, areLeasesHeld }, facts) {
+      function define(createNode = newNode) {
+        const node = createNode({ namespace: 'waiters' })
         const plain = lock(node, 'plain', { ttlMs, reentrant: true })
         const fair = lock(node, 'fair', { ttlMs, fair: true })
         return { node, plain, fair, shared: readWriteLock(node, 'shared', { ttlMs }) }
@@ -87,10 +80,11 @@ export const kinds = {
         },
         async read() {
           if (areLeasesHeld) {
-            await evictHolders(plain, 'b', [facts[0]])
-            await evictHolders(fair, 'b', [facts[1]])
-            await evictHolders(shared.write, 'b', [facts[2]])
-            await evictHolders(plain, 'a', [facts[3]])
+            const held = newStoppedNode ? define(newStoppedNode) : { plain, fair, shared }
+            await evictHolders(held.plain, 'b', [facts[0]])
+            await evictHolders(held.fair, 'b', [facts[1]])
+            await evictHolders(held.shared.write, 'b', [facts[2]])
+            await evictHolders(held.plain, 'a', [facts[3]])
           }
           return haveGrown([...(await acquireEach(shared.write)), await plain.acquire('a')], facts)
         },
@@ -100,8 +94,9 @@ export const kinds = {
   'semaphores with several permits for one call': {
     ...withWaitQueues,
     expected: [true, true, true],
-    define({ newNode, areLeasesHeld }, facts) {
-      const define = () => semaphore(newNode({ namespace: 'lifts' }), 'load', { permits: 3, ttlMs })
+    define({ newNode, newStoppedNode, areLeasesHeld }, facts) {
+      const define = (createNode = newNode) =>
+        semaphore(createNode({ namespace: 'lifts' }), 'load', { permits: 3, ttlMs })
       const load = define()
       return {
         // The second call keeps the gate and the last permit while it waits.
@@ -112,7 +107,8 @@ export const kinds = {
           return tokensOf(await holdersOf(load, 'left'))
         },
         async read() {
-          if (areLeasesHeld) await evictHolders(load, 'left', facts)
+          const held = newStoppedNode ? define(newStoppedNode) : load
+          if (areLeasesHeld) await evictHolders(held, 'left', facts)
           await load.acquire('left', { count: 3 })
           return (await holdersOf(load, 'left')).map(({ token }) => token > BigInt(facts[0]))
         },
@@ -122,7 +118,7 @@ export const kinds = {
   'leaders and instances that crashed': {
     needs: ['leases', 'registry'],
     expected: { hasTokenGrown: true, addresses: ['127.0.0.1:2'] },
-    define({ newNode, mode, areLeasesHeld }, facts) {
+    define({ newNode, newStoppedNode, mode, areLeasesHeld }, facts) {
       const node = newNode({ namespace: 'resizers' })
       const [address, leading] = [`127.0.0.1:${mode === 'write' ? 1 : 2}`, gate('write')]
       let token
@@ -132,16 +128,22 @@ export const kinds = {
       })
       registration(node, 'resizer', { address, ttlMs })
       const resizers = discovery(node, 'resizer')
-      const addresses = () => resizers.current().map((instance) => instance.address)
+      const addresses = (found = resizers) => found.current().map((instance) => instance.address)
       const isSettled = () =>
         leading.reached().then(() => until(() => `${addresses()}` === address))
       return {
         write: () => isSettled().then(() => ({ token: String(token) })),
         async read() {
+          const stopped = newStoppedNode?.({ namespace: 'resizers' })
+          if (stopped) {
+            const crashed = discovery(stopped, 'resizer')
+            await stopped.start()
+            assert.deepEqual(addresses(crashed), ['127.0.0.1:1'])
+          }
           if (areLeasesHeld) {
-            const leases = await node.port('leases')
+            const leases = await (stopped ?? node).port('leases')
             assert.deepEqual(tokensOf(await leases.read('election/billing')), [facts.token])
-            assert.equal(token, undefined)
+            if (!stopped) assert.equal(token, undefined)
             await leases.inspection.evict('election/billing')
           }
           await isSettled()
