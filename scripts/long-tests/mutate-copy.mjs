@@ -3,7 +3,15 @@
  * test runner gets a configuration of its own, which builds nothing.
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -34,6 +42,22 @@ export default {
 }
 `
 
+const simulatorPath = 'src/testing/simulator/node/simulate.ts'
+
+/** The source of the simulator's entry point, changed to record measurements. It throws if the change no longer applies. */
+export function measuredSimulator(folder) {
+  const source = readFileSync(join(folder, simulatorPath), 'utf8')
+  const [before, after] = source.split(`simulateOn } from '../simulate.ts'`)
+  if (after === undefined) throw new Error(`${simulatorPath} no longer imports simulateOn`)
+  return `${before}} from '../simulate.ts'\nimport { simulateOn } from '../../../../tests/mutants/measured.ts'${after}`
+}
+
+/** How often the mutant's text occurs in its file. Anything but once is stale. */
+export function occurrences(folder, { file, from }) {
+  const path = join(folder, file)
+  return existsSync(path) ? readFileSync(path, 'utf8').split(from).length - 1 : 0
+}
+
 /** `head`: the last commit instead of the working tree. */
 export function copyOfTree(root, { head }) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-mutants-'))
@@ -46,15 +70,7 @@ export function copyOfTree(root, { head }) {
   } else {
     for (const part of parts) cpSync(join(root, part), join(folder, part), { recursive: true })
   }
-  const simulator = join(folder, 'src/testing/simulator/node/simulate.ts')
-  const [before, after] = readFileSync(simulator, 'utf8').split(
-    `simulateOn } from '../simulate.ts'`,
-  )
-  if (after === undefined) throw new Error('the simulator is built in another way: measure it anew')
-  writeFileSync(
-    simulator,
-    `${before}} from '../simulate.ts'\nimport { simulateOn } from '../../../../tests/mutants/measured.ts'${after}`,
-  )
+  writeFileSync(join(folder, simulatorPath), measuredSimulator(folder))
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
   writeFileSync(join(folder, configName), config)
 
@@ -62,14 +78,6 @@ export function copyOfTree(root, { head }) {
   const textOf = (mutant) => readFileSync(pathOf(mutant), 'utf8')
   return {
     folder,
-    /** How often the mutant's text stands in its file; anything but once is stale. */
-    matches(mutant) {
-      try {
-        return textOf(mutant).split(mutant.from).length - 1
-      } catch {
-        return 0
-      }
-    },
     /** @returns undoes it. */
     apply(mutant) {
       const sound = textOf(mutant)

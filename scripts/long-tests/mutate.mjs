@@ -20,7 +20,7 @@ import { live } from '../../tests/mutants/live.mjs'
 import { mutants } from '../../tests/mutants/mutants.mjs'
 import { scenarios } from '../../tests/mutants/scenarios.mjs'
 import { root } from '../sources.mjs'
-import { copyOfTree } from './mutate-copy.mjs'
+import { copyOfTree, measuredSimulator, occurrences } from './mutate-copy.mjs'
 import { page } from './mutate-page.mjs'
 import { runScenario } from './mutate-scenario.mjs'
 
@@ -147,15 +147,12 @@ async function tryMutants(copy, list) {
   return wrong
 }
 
-os.setPriority(5)
-const list = chosen()
-const copy = copyOfTree(root, { head: asked.head === true })
-let wrong = 0
-try {
-  const stale = list.filter((mutant) => copy.matches(mutant) !== 1)
+/** Reports the mutants and scenarios that no longer apply to the tree in this folder. */
+function findStale(folder, list) {
+  const stale = list.filter((mutant) => occurrences(folder, mutant) !== 1)
   for (const mutant of stale) {
     console.error(
-      `stale: ${mutant.id}: its text stands ${copy.matches(mutant)} times in ${mutant.file}`,
+      `stale: ${mutant.id}: its text stands ${occurrences(folder, mutant)} times in ${mutant.file}`,
     )
   }
   const testFiles = readdirSync(join(root, 'tests'), { recursive: true })
@@ -166,14 +163,31 @@ try {
   )
   for (const [name, { file }] of empty)
     console.error(`stale: scenario ${name}: ${file} has no test`)
-  wrong += stale.length + empty.length
-  if (asked.check !== true) {
+  return { stale, wrong: stale.length + empty.length }
+}
+
+/** @returns how many mutants and scenarios are wrong. */
+async function run(list) {
+  // To copy the tree takes far longer than to check it.
+  if (asked.check && !asked.head) {
+    measuredSimulator(root)
+    return findStale(root, list).wrong
+  }
+  const copy = copyOfTree(root, { head: asked.head === true })
+  try {
+    let { stale, wrong } = findStale(copy.folder, list)
+    if (asked.check) return wrong
     const fresh = list.filter((mutant) => !stale.includes(mutant))
     if (asked.clean === true) wrong += await tryClean(copy, fresh)
     if (asked['clean-only'] !== true) wrong += await tryMutants(copy, fresh)
+    return wrong
+  } finally {
+    copy.remove()
   }
-} finally {
-  copy.remove()
 }
+
+os.setPriority(5)
+const list = chosen()
+const wrong = await run(list)
 console.log(`${list.length} mutants, ${wrong} wrong`)
 process.exitCode = wrong === 0 && list.length > 0 ? 0 : 1
