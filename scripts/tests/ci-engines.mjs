@@ -12,11 +12,14 @@ const onExtraEngines =
 
 /** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on the other. */
 const onOneExtraEngine =
-  /guarantees\/stores\/|jobs-counts|jobs\/(attachments|unique-keys)|move\/jobs\/|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|sharding\/tables|sharding\/pool/
+  /guarantees\/stores\/|jobs-counts|jobs\/(attachments|unique-keys)|move\/jobs\/|migrations\/sql\.|workflow\/kills|job\/kills|workflow\/transactions|transactional-jobs|sharding\/tables|sharding\/pool/
+
+/** `tests/drivers/mysql/conformance.live.test.ts` runs the same cases. */
+const repeatedOnExtraEngines = /\/job\/stores\./
 
 export function extraEnginesOf(path, engines = extraEngines) {
   // The contract also needs a broker.
   if (path.startsWith('tests/contract/')) return [...engines, 'nats']
-  if (!onExtraEngines.test(path)) return []
+  if (!onExtraEngines.test(path) || repeatedOnExtraEngines.test(path)) return []
   return onOneExtraEngine.test(path) ? engines.slice(-1) : engines
 }

@@ -7,7 +7,7 @@ import type { Scene } from './scene.ts'
 export interface Case {
   /** Default: to every probe. */
   applies?(probe: Probe): unknown
-  /** The driver takes part, so CI runs it on each engine. */
+  /** The driver takes part, so CI runs it on each engine, unless another feature stands for the port. */
   readonly onEveryEngine?: true
   /** It is too slow for CI on the other engines. */
   readonly ciEngine?: Engine
@@ -43,6 +43,29 @@ export const enginesOf = (probe: Probe): readonly Engine[] =>
   probe.engines ?? ['postgres', 'redis', 'mysql']
 const onlyInLongTests: readonly Engine[] = ['rabbitmq', 'kafka']
 
+/**
+ * These use only ports that another probe takes to every engine: that of locks, membership, key-value stores, sagas, jobs or
+ * queues. A driver's timeouts, outages and shutdown are the same for all features of a port.
+ */
+const onPortsOfOthers = new Set([
+  'configuration',
+  'discovery',
+  'dynamic rules',
+  'leader election',
+  'RPC',
+  'schedules',
+  'semaphores',
+  'sessions',
+  'webhooks',
+  'workflows',
+])
+
+function isOnEveryEngine(rule: Rule, { onEveryEngine }: Case, probe: Probe): boolean {
+  if (!onEveryEngine) return false
+  // Each method may reach the engine in its own way, so no feature stands for the order of another's writes.
+  return rule.name === 'order' || !onPortsOfOthers.has(probe.name)
+}
+
 /** Kafka's clients connect to the address that the broker advertises, so no proxy can disturb or count their requests. */
 const needProxy: readonly RuleName[] = ['deadlines', 'cost', 'visibility']
 
@@ -71,7 +94,7 @@ export function plan(rule: Rule, probe: Probe) {
       const isNamed = selectors.some((key) => key.includes('@') && probe.failing?.[key])
       const isUsual = one.ciEngine
         ? engine === one.ciEngine
-        : index === 0 || one.onEveryEngine === true
+        : index === 0 || isOnEveryEngine(rule, one, probe)
       const isInCi = (isUsual || isNamed) && !onlyInLongTests.includes(engine)
       return {
         ...one,

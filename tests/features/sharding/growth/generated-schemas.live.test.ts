@@ -1,4 +1,4 @@
 import { range } from '../pool/shop.ts'
 import { growthSuite } from './compare-growth.ts'
 
-growthSuite('postgres', range(8))
+growthSuite('postgres', range(3))

@@ -4,13 +4,13 @@ import type { PoolFixture } from './fixture.ts'
 
 const files = import.meta.glob('./*-cases.ts', { eager: true })
 
-/** Most of their cases build databases of their own, which is slow on MySQL. CI runs them on Postgres. */
-const isOfSchemas = (path: string): boolean => /\/(constraint|migration|rebuild)-cases/.test(path)
+/** Most of their cases build databases of their own or write thousands of rows, which is slow on MySQL. CI runs them on Postgres. */
+const isSlow = (path: string): boolean =>
+  /\/(constraint|existing-row|large|migration|rebuild)-cases/.test(path)
 
 export const allCases = (fixture: PoolFixture): void => runCases(fixture, () => true)
-export const schemaCases = (fixture: PoolFixture): void => runCases(fixture, isOfSchemas)
-export const statementCases = (fixture: PoolFixture): void =>
-  runCases(fixture, (path) => !isOfSchemas(path))
+export const slowCases = (fixture: PoolFixture): void => runCases(fixture, isSlow)
+export const quickCases = (fixture: PoolFixture): void => runCases(fixture, (path) => !isSlow(path))
 
 function runCases(fixture: PoolFixture, isSelected: (path: string) => boolean): void {
   const selected = Object.entries(files).filter(([path]) => isSelected(path))

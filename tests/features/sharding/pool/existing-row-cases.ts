@@ -107,13 +107,6 @@ export function existingRowCases(fixture: PoolFixture): void {
       await alter(`${add}, ADD UNIQUE (realm, tag)`)
     })
 
-    it.runIf(!isPostgres)('is refused if the base of a generated column changes', async () => {
-      const { alter } = await openTwins()
-      await alter(`${generated("concat('#', score)")}, ${generated('upper(made)', 'again')} UNIQUE`)
-      await expect(alter('MODIFY score int')).rejects.toThrow(duplicate)
-      await alter('MODIFY score decimal(4, 1)')
-    })
-
     it('is refused if it loses a column, unless the engine drops it', async () => {
       const { alter } = await openTwins()
       await alter('ADD CONSTRAINT by_team UNIQUE (team, score)')

@@ -166,6 +166,21 @@ export function mysqlCases(fixture: PoolFixture): void {
     ])
   })
 
+  it('refuses to change the base of a generated column whose unique values would become equal', async () => {
+    const { pool, usersIn } = await fixture.open()
+    const alter = (actions: string) => pool.query(`ALTER TABLE users ${actions}`)
+    const generated = (name: string, value: string) =>
+      `ADD ${name} varchar(20) COLLATE utf8mb4_bin GENERATED ALWAYS AS (${value}) STORED`
+    await alter('ADD score decimal(4, 2)')
+    await pool.query(`UPDATE users SET score = 1.1 WHERE id = ${usersIn.a[0]}`)
+    await pool.query(`UPDATE users SET score = 1.2 WHERE id = ${usersIn.b[0]}`)
+    await alter(
+      `${generated('made', "concat('#', score)")}, ${generated('again', 'upper(made)')} UNIQUE`,
+    )
+    await expect(alter('MODIFY score int')).rejects.toThrow(/would miss a duplicate/)
+    await alter('MODIFY score decimal(4, 1)')
+  })
+
   it('refuses sql_select_limit', () => fixture.refused('SET sql_select_limit = 2', /Use LIMIT/))
 
   it('keeps the meaning of enums, zero dates and collations, or refuses', async () => {

@@ -1,4 +1,4 @@
-import { statementCases } from './cases.ts'
+import { quickCases } from './cases.ts'
 import { poolSuite } from './fixture.ts'
 
-poolSuite('mysql', statementCases)
+poolSuite('mysql', quickCases)

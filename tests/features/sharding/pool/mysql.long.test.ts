@@ -1,4 +1,4 @@
-import { schemaCases } from './cases.ts'
+import { slowCases } from './cases.ts'
 import { poolSuite } from './fixture.ts'
 
-poolSuite('mysql', schemaCases)
+poolSuite('mysql', slowCases)
