@@ -1,6 +1,9 @@
 /**
- * Enforces `retainedMax` for one name after jobs have ended in this process, and keeps expired jobs readable while a caller
- * waits for their results.
+ * Two background tasks of one name, which share no state:
+ * - Trimming enforces `retainedMax` after jobs have ended in this process. `untrimmed` has the statuses that may be over their limit,
+ *   and `trimTimer` is set from when a trim is scheduled until it has finished.
+ * - Renewal keeps expired jobs readable while a caller waits for their results. It tells the store again and again to delay their
+ *   deletion, and ends by itself when `readers` is 0.
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { deletionDelayMs } from '../../../core/ports/jobs/job-admin.ts'
@@ -65,6 +68,7 @@ export function createRetention(
     const statuses = [...untrimmed]
     const firstProtected = protectedUntilMs.findIndex((untilMs) => untilMs > clock.monotonicMs())
     protectedUntilMs.splice(0, firstProtected === -1 ? protectedUntilMs.length : firstProtected)
+    // While jobs are protected, more than the limit are kept, so the statuses need a further trim afterwards.
     if (protectedUntilMs.length === 0) untrimmed.clear()
     try {
       const { admin } = await open()
@@ -126,6 +130,7 @@ export function createRetention(
     const limit = limitOf(status)
     if (limit === undefined) return
     endedShare += 1 / limit
+    // A trim keeps the newest jobs by number, so each job that ends after a protected one must be counted too.
     if (keptForMs > 0 || protectedUntilMs.length > 0)
       protectedUntilMs.push(clock.monotonicMs() + keptForMs)
     untrimmed.add(status)

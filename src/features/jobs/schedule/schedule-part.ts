@@ -49,6 +49,7 @@ export function createSchedulePart(
   let runs: LocalRuns | undefined
   let claim: CronClaim | undefined
   let record: ScheduleRecord | undefined
+  /** It had runs when it began to stop, so other processes are woken to repeat them or to start the next. */
   let hadRuns = false
   /** A later definition starts the runs. This one polls until its own have ended, because only it can abort them. */
   let isRetired = false
@@ -146,6 +147,7 @@ function createPoller(
 ): () => Promise<number> {
   /** A backfilled run gets a whole interval before it is replaced, although its successor is due from the start. */
   let backfill: { readonly dueMs: number; readonly untilMs: number } | undefined
+  /** The run that starts next replaces one that this process has aborted. */
   let hasReplaced = false
 
   function onStarted(dueMs: number): void {

@@ -78,6 +78,7 @@ export async function advanceSchedule(
   })
 }
 
+/** Chooses among: nothing is due; a run is due but must wait for the previous one; a run is due and becomes pending. */
 async function decide(
   config: ScheduleSetConfig,
   key: string,
@@ -99,6 +100,7 @@ async function decide(
     const isAheadOfClock = !isPaused && isBlockedByClockSkew(schedule, times, nowMs)
     const dueInMs = isAheadOfClock ? aheadOfClockRetryMs : toDueInMs(atMs, nowMs)
     const skippedMs = times.last(cursorMs, nowMs)
+    // The store's clock has made the record due before ours has. Either may be wrong, so look again at doubling intervals.
     const recheckMs = toleranceMs * 2 ** earlyWakeups
     if (skippedMs === undefined && dueInMs !== 'never' && dueInMs > recheckMs)
       return { schedule: { ...schedule, earlyWakeups: earlyWakeups + 1 }, dueInMs: recheckMs }
@@ -114,6 +116,7 @@ async function decide(
   })
   if (wait !== undefined)
     return { schedule: { ...schedule, stopping: wait.stopping }, dueInMs: wait.inMs }
+  // With `replace`, each missed run would be replaced by the next at once. So a backfilled run is marked, and gets a whole interval.
   const isProtected =
     config.missed === 'all' &&
     config.overlap === 'replace' &&

@@ -214,6 +214,7 @@ const orderedMoves = new Set<JobMove['to'] | undefined>([
   'delete',
 ])
 
+/** Returns a function that waits until no job in the outbox could join the job of this write, or add it again after the write. */
 function createDuplicateWait(
   context: DeliveryContext,
   get: NameClient['get'],
@@ -269,6 +270,7 @@ export function withDeliveryWait(
 
   return async (change: JobWrite): Promise<WriteResult> => {
     const { id } = change
+    // A command that ends, moves or deletes a job waits before it writes. Any other write waits only after it has missed its job.
     if (orderedMoves.has(change.move?.to) && mayHaveOutbox()) {
       const waiting = Promise.allSettled([waitForDuplicates(change), waits.get(id)])
       waits.set(id, waiting)

@@ -4,6 +4,14 @@
  *
  * From its first refusal a group is *limited*: the worker leases only `window` of its jobs at a time, because most of a full
  * fetch would go back again.
+ *
+ * | state | `limiter` | `#isOpen` | `slots` | it ends |
+ * | --- | --- | --- | --- | --- |
+ * | free | unset | yes | no limit | at a refusal: `#close` |
+ * | closed | set | no | 0 | when its line calls `wake`, or at the recheck |
+ * | trying | set | yes | `#window` | at a refusal, or when the window has outgrown its maximum: `reset` |
+ *
+ * A *line* is the queue of the closed groups that wait for one quota (`lines.ts`). A group's `ticket` is its place there.
  */
 
 import type { RateLeft } from '../../../../core/ports/rate-store.ts'
@@ -214,6 +222,7 @@ export class GroupQueue implements Waiter {
     return batch.count - 1
   }
 
+  /** How much of the quota this group may ask for without overtaking the groups with earlier tickets. */
   #roomFor(limit: Limit, ticket: number): number {
     const line = linesOf(limit).byKey.get(limit.request.key)
     return line?.roomFor(ticket, this) ?? Number.POSITIVE_INFINITY

@@ -1,6 +1,9 @@
 /**
  * Batches whose items share a round trip but fail independently. An item that the server refuses gets its own error. An item
- * whose row is locked leaves the batch and is retried separately.
+ * whose row is locked, as by a user's open transaction, leaves the batch and is retried separately.
+ *
+ * Items with one key must keep their order. So while a key has locked items, it has a queue in `waiting`, and its later items join
+ * that queue instead of the batch. One `drain` runs for each queue, and deletes it when it is empty.
  */
 
 import { UnavailableError } from '../../../../core/errors/errors.ts'
@@ -60,22 +63,27 @@ export function createIsolatedBatch<Item, Result extends { readonly outcome: str
 
   /** Retries the items of one key, in order and in batches, until none is left. */
   async function drain(key: string, queue: Waiter<Item, Result>[]): Promise<void> {
-    for (let misses = 0, hasWarned = false; queue.length > 0; ) {
+    let misses = 0
+    let hasWarned = false
+    while (queue.length > 0) {
       if (misses > 0) await sleep(timers, backoffMs(pollBackoff, random, 'job-locked', misses))
+      // The results are for the head of the queue. More items may join its tail meanwhile.
       const results = await retry(queue.map(({ item }) => item))
-      const stillLocked = queue.splice(0, results.length).filter(({ resolve }, index) => {
+      const stillLocked: Waiter<Item, Result>[] = []
+      for (const [index, waiter] of queue.splice(0, results.length).entries()) {
         const result = results[index] as Result | Locked
-        if (!isLocked(result)) resolve(result)
-        return isLocked(result)
-      })
+        if (isLocked(result)) stillLocked.push(waiter)
+        else waiter.resolve(result)
+      }
       queue.unshift(...stillLocked)
-      misses = stillLocked.length === 0 ? 0 : misses + 1
-      if (stillLocked[0] === undefined) continue
+      const [oldest] = stillLocked
+      misses = oldest === undefined ? 0 : misses + 1
+      if (oldest === undefined) continue
+
       const nowMs = clock.monotonicMs()
-      const { name, id } = options.describe(stillLocked[0].item)
-      if (!hasWarned && nowMs - stillLocked[0].sinceMs >= warnAfterMs) {
+      if (!hasWarned && nowMs - oldest.sinceMs >= warnAfterMs) {
         hasWarned = true
-        node.observer.event('jobRowLocked', { name, id })
+        node.observer.event('jobRowLocked', options.describe(oldest.item))
       }
       while (queue[0] !== undefined && nowMs - queue[0].sinceMs >= lockWaitMaxMs) {
         const timedOut = queue.shift() as Waiter<Item, Result>
@@ -104,6 +112,7 @@ export function createIsolatedBatch<Item, Result extends { readonly outcome: str
     weight: { of: options.lengthOf, max: requestLengthMax },
     ...(options.areKeysUnique && { keyOf }),
     async send(items) {
+      // An item whose key has a queue joins it now. The others are sent, and join a queue only if they are found locked.
       const isBlocked = waiting.size === 0 ? [] : items.map((item) => waiting.has(keyOf(item)))
       const queued = items.map((item, index) =>
         isBlocked[index] ? markHandled(sendLocked(item)) : undefined,
@@ -159,6 +168,7 @@ function createLockRetrier<Item, Result>(
   })
   let isWaitingInServer = false
   return async (queue) => {
+    // Takes as many items as fit into one request, and at least one.
     let remaining = 0.99
     const items = queue
       .slice(0, options.areKeysUnique ? 1 : options.sizeMax)

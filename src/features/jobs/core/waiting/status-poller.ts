@@ -33,6 +33,7 @@ export function createStatusPoller(
   const { runtime } = node
   const { timers, clock } = runtime
   const byId = new Map<string, Set<StatusListener>>()
+  /** The jobs that workers of this process hold. They publish each state, so these jobs are not read. */
   const leaseCounts = new Map<string, number>()
   /** When each job that was just added, and that no local worker has taken, is first read. Oldest first. */
   const firstReads = new Map<string, number>()
@@ -67,6 +68,7 @@ export function createStatusPoller(
     }
   }
 
+  /** Reads every awaited job that is due for a read, in pages, and delivers the results. */
   async function readAll(store: JobStore): Promise<void> {
     const nowMs = clock.monotonicMs()
     dueAtMs = Number.POSITIVE_INFINITY

@@ -1,5 +1,9 @@
 /**
  * Implements `wait`, `run` and `watch` as subscriptions to the status poller.
+ *
+ * The poller reports each state of the job, or that the store has no such job. A missing job is not yet an error. It may be in an open
+ * transaction or in the outbox, it may have joined another job under an alias, or it may have ended and expired between two polls.
+ * `onMiss` tells these cases apart.
  */
 
 import {
@@ -61,8 +65,11 @@ function subscribe(
 ): Subscription {
   const { subject, closed } = context
   const change = notifier(context.timers)
+  /** The state that `next` has yet to return. An end stays here for good. */
   let latest: JobSnapshot | undefined
+  /** The job has existed, so a later miss means that it has expired or was discarded. */
   let wasSeen = false
+  /** The last read found no job, and `onMiss` has yet to handle that. */
   let isMissing = false
   let isAliasResolved = false
   /** Tells the job from a later one with its id. */
@@ -84,6 +91,7 @@ function subscribe(
       change.notify()
     },
   }
+  /** Differs from `id` once an alias is resolved. */
   let storedId = id
   const release = context.keepExpired(store)
   let unsubscribe = context.poller.subscribe(store, id, listener)

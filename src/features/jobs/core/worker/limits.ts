@@ -54,6 +54,7 @@ export function withLocalHandlers(
   return { ...groupCounts, running: count(groupCounts.running, handlers), groups }
 }
 
+/** Shares the free slots among the groups, within the limits of each group and those of the whole name. */
 export function admit(
   options: SharedLimits,
   groupCounts: SurveyResult,
@@ -73,6 +74,7 @@ export function admit(
     overall.starts,
     startable.reduce((sum, count) => sum + count, 0),
   )
+  // Round-robin, one start at a time, past the groups that have all they can start.
   for (let left = total, index = 0; left > 0; index = (index + 1) % startable.length) {
     if (counts[index] === startable[index]) continue
     counts[index] = (counts[index] ?? 0) + 1
@@ -169,9 +171,13 @@ function windowCapacity(
   const [storedMs = 0, stored = 0, storedBefore = 0] = state
   const beganMs = Math.max(storedMs, nowMs - (nowMs % everyMs))
   const used = beganMs === storedMs ? stored : 0
-  const previous = beganMs === storedMs ? storedBefore : beganMs - storedMs <= everyMs ? stored : 0
+  // The stored window may be the current one, the previous one, or too old to count.
+  let previous = 0
+  if (beganMs === storedMs) previous = storedBefore
+  else if (beganMs - storedMs <= everyMs) previous = stored
   const before = Math.min(count, previous)
   const leftMs = beganMs - (beganMs % everyMs) + everyMs - nowMs
+  // A sliding window counts the previous window's starts by the share of that window which it still covers.
   const carried =
     algorithm === 'sliding-window' ? (before * Math.min(leftMs, everyMs)) / everyMs : 0
   const excess = used + carried + 1 - count

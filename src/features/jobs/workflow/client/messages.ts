@@ -174,7 +174,12 @@ export async function sendSignal(
 /** The replacements of ended runs in flight, by id. Other senders of this process wait for them. */
 const replacements = new WeakMap<JobClient, Map<string, Promise<unknown>>>()
 
-/** @param job has the signal as its first entry. @returns whether it has begun a run. */
+/**
+ * Signals the run if it accepts signals. Otherwise it adds a run, or replaces the one that has ended. Another sender can do the same at
+ * any moment, so a lost race starts over with the signal.
+ * @param job has the signal as its first entry.
+ * @returns whether it has begun a run.
+ */
 export async function signalOrBegin(
   client: JobClient,
   job: NewJob,

@@ -97,6 +97,7 @@ export function createRequestSender(client: JobClient): SendRequest {
 
   return async (id, request, requestId, signal, onStored) => {
     let reply = await send(id, request, requestId, signal, onStored)
+    // A `resume` has withdrawn the unread request. Its key is used up, so it is sent again under the next.
     for (let number = 2; reply.isWithdrawn; number++) {
       const key = request.key?.replace('request:', `request:try${number}:`)
       const entry = client.values.decodeEntry(id, request) as RequestEntry
@@ -164,6 +165,11 @@ function noReplyError(
       )
 }
 
+/**
+ * Waits for the replies of one run, with two loops: `#watch` follows the run's status, and `#readReplies` reads the journal after each
+ * change. It reads only from the earliest anchor on, and from the start if the anchors show that the journal was rewritten. It closes
+ * when its last waiter has left, or when the run has ended.
+ */
 class ReplyReader {
   readonly #client: JobClient
   readonly #id: string
@@ -270,6 +276,7 @@ class ReplyReader {
       entries = await this.#client.journal(this.#id)
     }
     const entry = entries.at(-1)
+    // The last entry read replaces the anchors that this read has covered. Those that were added meanwhile stay.
     this.#anchors.splice(0, anchors.length, entry && { at: after + entries.length - 1, entry })
     this.#deliver(entries)
     if (after > 0 || this.#findLostRequests(awaited, entries).length === 0) return

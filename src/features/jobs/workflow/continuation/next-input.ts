@@ -2,8 +2,16 @@
  * The input of the pass after `continueAsNew`. It is checked before the history is cleared, so a run whose input the schema no
  * longer fits is parked where a rollback, a fix or a cancel can still act on it.
  *
- * A schema need not accept its own output. So if it rejects what the function passed, the run's last raw input (the source) shows
- * whether that is due to a transform or to a misfit.
+ * The difficulty is a schema that transforms, such as from euros to cents. The function gets its output, and usually passes that on,
+ * so parsing it again would convert twice. But the function may also pass raw input. Unless the option `parse` says which, these
+ * values are compared, member by member:
+ * - `source`: the run's last raw input.
+ * - `got`: what the function got in this pass.
+ * - `passed`: what it has given to `continueAsNew`.
+ * - `parsed`: the schema's output for `passed`.
+ *
+ * If the schema rejects `passed`, `requireOutput` tells a transformed value from a misfit. If it accepts and changes it,
+ * `raw-values.ts` decides which members are raw. When that is unclear, the run is parked.
  */
 import { InvalidArgumentError, SchemaMismatchError } from '../../../../core/errors/errors.ts'
 import { isSameValue } from '../../../../core/values/same-value.ts'
@@ -74,6 +82,7 @@ export async function resolveNextInput(
   if (options.parse === false) return asParsed(passed)
   const before = pass.definition.schema
   const mustParse = options.parse ?? pass.recorded === null
+  // Only the schema of this pass can have produced `passed`, so a mismatch with another one is final.
   const check = await checkInput(schema, copyOf(passed), pass.subject, valueLengthMax).catch(
     (error: unknown) => {
       if (mustParse || schema !== before || !(error instanceof SchemaMismatchError)) throw error
@@ -86,6 +95,7 @@ export async function resolveNextInput(
   const staysLegacy = isLegacy && options.parse === undefined && options.version === undefined
   const recorded = checked && { ...checked, ...(!staysLegacy && { isParsedOnce: true as const }) }
   const asRaw = { input: passed, version, recorded }
+  // If the schema leaves the value as it is, raw and parsed are the same.
   if (mustParse || !before || checked === undefined || !('output' in checked)) return asRaw
   const comparison = await compare(
     before,
@@ -209,6 +219,7 @@ async function requireOutput(
   const { value: output, paths: rejected } = await validate(schema, source)
   const rejectedPaths = new Set(rejected.map((path) => path.join('.')))
   const got = inputOf(pass)
+  // At each rejected member, a transform must explain the rejection. Otherwise `parseWith` throws the schema's own error.
   for (const path of paths) {
     const [raw, parsed, old, value] = [source, output, got, passed].map((whole) =>
       path.reduce(memberOf, whole),
@@ -230,7 +241,10 @@ async function requireOutput(
   return withNewDefaults(passed, got, source, output)
 }
 
-/** @param output of the current schema for `source`. */
+/**
+ * Adds the members that a newer schema fills in, and that neither the source nor the function has had.
+ * @param output of the current schema for `source`.
+ */
 function withNewDefaults(passed: unknown, got: unknown, source: unknown, output: unknown): unknown {
   if (!isRecord(passed) || !isRecord(source) || !isRecord(output)) return passed
   const isReshaped = Object.keys(source).some((key) => !(key in output))

@@ -1,6 +1,16 @@
 /**
- * `continueAsNew` takes the schema's output, but runs that release 0.4 executed pass what the schema accepts. This tells the two apart, by
- * comparing what the function passed with what it got, and with what the schema would make of it.
+ * Decides which members of the input of `continueAsNew` still need the schema. The function usually passes the schema's output, but
+ * it may pass raw input, and runs that release 0.4 executed must. `next-input.ts` explains the values that are compared.
+ *
+ * Suppose that the schema turns `{ euros: 2, name: ' Ada ' }` into `{ euros: 200, name: 'Ada' }`. Each place at which it would change
+ * the passed value is a `Change`, and is judged by itself:
+ *
+ * | the function passes | the member is |
+ * | --- | --- |
+ * | `euros: 200`, as it got it | parsed already, and kept |
+ * | `name: ' Bob '`, which the schema only normalizes | parsed, since a second time does no harm |
+ * | nothing, where the schema has a default, or a value of the raw type | parsed |
+ * | `euros: 3` | `converted`: it could be either, and the run's rules give the verdict |
  */
 import { isSameValue } from '../../../../core/values/same-value.ts'
 import type { InputFacts, InputVerdict, RunRules } from '../rule-types.ts'
@@ -43,6 +53,10 @@ export const memberOf = (value: unknown, key: string): unknown =>
 const pathTo = (path: string, parent: unknown, key: string): string =>
   Array.isArray(parent) ? `${path}[]` : `${path}.${key}`
 
+/**
+ * Collects the types and values that the function got at each path. The function may have reordered an array, so all its
+ * elements share a path.
+ */
 function indexByPath(got: unknown): Map<string, Known> {
   const index = new Map<string, Known>()
   const parents = new Set<unknown>()
@@ -60,6 +74,7 @@ function indexByPath(got: unknown): Map<string, Known> {
   return index
 }
 
+/** Identifies an element of an array by its texts, which a conversion of numbers or dates leaves alone. */
 const labelOf = (element: unknown): unknown =>
   isRecord(element)
     ? Object.values(element)
@@ -145,6 +160,7 @@ export interface Resolved {
   readonly verdict: InputVerdict
 }
 
+/** `normalized`: as by trimming. `added`: the schema sets the member whatever it is given. `converted`: anything else. */
 type Treatment = 'normalized' | 'added' | 'converted'
 
 /** What the schema does with the members whose output it would leave alone, by their path. */
@@ -176,6 +192,7 @@ export async function parseRawValues(
   const isNewRule = ({ parsed, parsedBefore }: Change): boolean =>
     !isSameValue(parsed, parsedBefore)
   const hasPassedOn = changes.some((change) => isPassedOn(change) && !isDerived(change))
+  // If nothing is passed on and one member has the raw type, the function has built a whole raw input.
   const provesRaw = (change: Change): boolean =>
     hasRawType(change) &&
     !isAdded(change) &&

@@ -1,12 +1,19 @@
 /**
- * Finds the calls that do not depend on the cut of a fork. A journal cannot tell the next step of another branch from the step
- * after `Promise.all`, so this replays the function, gives it every result except that of the cut, and sees which calls it makes.
- * The replays run no step and write nothing.
+ * Finds the calls that do not depend on the cut of a fork, which is the call that the fork runs again.
+ *
+ *     await Promise.all([flow.step('pay', pay), flow.step('pack', pack).then(() => flow.step('label', label))])
+ *     await flow.step('ship', ship)
+ *
+ * A fork before `pay` must keep `pack` and `label`, and run `ship` again. The journal cannot tell `label` from `ship`, because both may
+ * have been stored after `pay`. So a *probe* replays the function, gives it every result except that of the cut, and sees which calls
+ * it makes. It builds the fork's journal, a `ForkCopy`, on the way. The replays run no step and write nothing.
+ *
+ * Without the cut's result, a timer or failure that raced with the cut would win. Such a *rival* is withheld too, in a further probe.
  */
 import { CancelledError } from '../../../../core/errors/errors.ts'
 import { hasEnded } from '../../../../core/ports/jobs/stored-job.ts'
 import { type ReplayedRun, startReplay } from '../definition.ts'
-import type { Tracked } from '../races/subscribers.ts'
+import type { Tracked } from '../races/tracked.ts'
 import type { Call } from '../replay/call.ts'
 import { CallRecord } from '../replay/call-record.ts'
 import { type ForkedEntry, firstTurn, parseCallKey } from '../replay/entries.ts'
@@ -74,6 +81,7 @@ export async function findFixedTimers(
   )
   if (readings.size === 0) return undefined
   if (timers.length === 0) return history.fork?.timers
+  // With every reading of the clock a millisecond earlier, a timer until a fixed time gets longer, and any other stays as it is.
   const shifted = copyHistory(client, job.id, history)
   for (const [key, record] of shifted.values)
     if (readings.has(record.value))
@@ -89,7 +97,11 @@ export async function findFixedTimers(
   return fixed
 }
 
-/** @returns `undefined` if this process has no code that fits the history. */
+/**
+ * Probes with all results first. Then it also withholds the failures that the fork should try again, and keeps them after all if
+ * finished work would otherwise be repeated.
+ * @returns `undefined` if this process has no code that fits the history.
+ */
 export async function replayBranches(source: ForkSource): Promise<Branches | undefined> {
   const { history, cut, later, reopened } = source
   const replayed = await replayStored(source, history)
@@ -100,6 +112,7 @@ export async function replayBranches(source: ForkSource): Promise<Branches | und
   if (!required.every(({ key }) => original.calls.has(key))) return undefined
 
   const rivals = new Set(reopened)
+  /** Repeats the probe until it meets no further rival. Each round adds one, so this ends. */
   async function probeWith(isGiven: (record: CallRecord) => boolean): Promise<Probe> {
     for (;;) {
       const found = await probe(source, run, original, (one) => !rivals.has(one) && isGiven(one))
@@ -114,6 +127,7 @@ export async function replayBranches(source: ForkSource): Promise<Branches | und
   const independent = finished.filter((record) => all.copy.kept.has(record))
   // A failed call is tried again, unless finished work has followed from its failure.
   const causes = new Set<CallRecord | undefined>([...independent, ...source.handles])
+  // The set grows during the loop: it follows each call back to the one whose result led to it.
   for (const record of causes) {
     if (record === undefined) continue
     causes.add(all.copy.byEnd.get(all.copy.calls.get(record)?.turn)?.record)
@@ -158,7 +172,10 @@ async function findLostTurn(
 const callOf = (replay: Replay, copy: ForkCopy, record: CallRecord): Call | undefined =>
   replay.calls.get(copy.calls.get(record)?.key ?? '')
 
-/** Rejects calls of the replay, so it must be the last use of it. */
+/**
+ * Finds out whether the cut, or a failed call that runs again, has lost a race in the probe. It rejects calls of the replay, so it
+ * must be the last use of it.
+ */
 async function inspectRaces(
   { cut }: ForkSource,
   copy: ForkCopy,
@@ -200,6 +217,12 @@ function laterValuesBySite({ history, before }: ForkSource) {
   return groupBy(values, ({ turn, key }) => siteOf(turn, key))
 }
 
+/**
+ * Replays the function on a growing copy. Each round identifies the function's new calls with calls of the original, and then
+ * appends the one that ended first there. It ends when the function makes no further call whose result may be given.
+ * @param original the replay of the whole history.
+ * @param isGiven whether the function may get the result of this call.
+ */
 async function probe(
   source: ForkSource,
   run: ReplayedRun,
@@ -219,6 +242,7 @@ async function probe(
   /** The earliest end is last. */
   const ready: ForkCall[] = []
   let valueTurn = firstTurn - 1
+  // The function must see the times, ids and random numbers that it saw in the original.
   replay.matcher.findValue = (key) => {
     const { turn } = replay.matcher
     const sameKey = history.values.get(key)
@@ -250,6 +274,7 @@ async function probe(
       const { key, turn } = call
       if (seen.has(call) || copy.history.records.has(key)) continue
       seen.add(call)
+      // In the original, the last result led to no call. If it does now, it has won a race that the cut won then.
       if (last && !isFinished(source, last) && !busyTurns.has(last.endAt as number))
         return { copy, repeated, rival: last }
       const same = bySite.get(siteOf(toOriginalTurn(turn), key))?.shift()
@@ -264,6 +289,7 @@ async function probe(
     if (next === undefined) break
     copy.keep(next)
   }
+  // A probe that has halted shows nothing about the calls that it did not reach.
   const unsure = replay.halted && !original.halted ? [...later] : repeated
   const lacking = unsure.filter((one) => isFinished(source, one) && !copy.kept.has(one))
   lacking.push(...findUnreached(source, original, replay))

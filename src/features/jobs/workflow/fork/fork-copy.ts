@@ -1,6 +1,9 @@
 /**
- * Builds the journal of a fork. It starts with the original's entries before the chosen call (the cut), at their positions. Calls
- * of other branches that ended later are appended one at a time.
+ * Builds the journal of a fork. It starts with the original's entries before the chosen call (the cut), at their positions. The
+ * caller then appends, with `keep`, the results of calls in other branches that ended later. Finally `inheritIds` and `alignTimers`
+ * prepare the calls that the fork makes again.
+ *
+ * `entries` is what will be stored, and `history` is the same journal in applied form, on which a replay can run.
  */
 import type { JobClient } from '../../core/internal-types.ts'
 import { parseMeta } from '../../core/values.ts'
@@ -120,6 +123,7 @@ export class ForkCopy {
     const { record, key } = call
     const { signalAt, endedAtMs: atMs = 0, errors } = record
     const end = history.read(record.endAt as number)
+    // A wait refers to its message by position, so a message that the copy lacks is appended first.
     let signal = signalAt
     if (
       signalAt !== undefined &&
@@ -164,13 +168,16 @@ export class ForkCopy {
     const { cut } = this.#source
     const { history } = this
     const cutTurn = this.calls.get(cut)?.turn ?? firstTurn
+    // The sleeps and timeouts that the fork waits for again. With a `started` entry, one keeps its due time. Without, it restarts.
     const timers = [...this.calls.values()].filter(
       ({ record }) => !record.isWork && record.dueAtMs !== undefined && !this.kept.has(record),
     )
     for (const timer of timers) if (timer.turn !== cutTurn) this.#appendStart(timer)
+    // A reading of the clock up to this turn may have gone into a copied call, so it must stay.
     let usedTo = Number.NEGATIVE_INFINITY
     for (const record of history.records.values())
       usedTo = Math.max(usedTo, turnOf(history, record))
+    // `oldTurn` is the turn of the last reading that stays. `isRefreshed` is set if a reading in the cut's own turn is dropped.
     let oldTurn: number | undefined
     let isRefreshed = false
     for (const { key, firstAt, turn = turnOf(history, { firstAt }) } of history.values.values()) {
@@ -234,6 +241,7 @@ export class ForkCopy {
     this.append({ entry })
   }
 
+  /** The fork's version of an entry before the cut. It lacks the original's stop, and the entries of calls that had not ended. */
   #copyEarlier(at: number): CopiedEntry {
     const { history, before, earlier } = this.#source
     const entry = history.read(at)
@@ -250,6 +258,7 @@ export class ForkCopy {
     const record = history.records.get(entry.key)
     if (record === undefined || !earlier.has(record)) return placeholder
     const isReplacement = at > record.firstAt && history.read(record.firstAt).type === 'replaced'
+    // Only the first entry of a call carries its reference in the ledger, and its original id.
     if (at !== record.firstAt && !isReplacement) return { entry, key }
     const shared = referenceOf(this.#source, record)
     const first = { ...entry, ...this.#originalIdOf(record) }

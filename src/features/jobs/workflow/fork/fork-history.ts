@@ -1,5 +1,10 @@
 /**
  * Selects what a fork copies: the history before the chosen call (the cut), and the results of calls that do not depend on it.
+ * 1. `toSource` sorts the original's calls into those that had ended at the cut (`earlier`) and the rest (`later`).
+ * 2. `findBranches` finds the later calls that are independent of the cut. It replays the function if this process has fitting
+ *    code (`fork-branches.ts`), and otherwise infers what it safely can from the journal.
+ * 3. `planFork` leaves out a failure of another branch, with which the fork would fail again at once.
+ * 4. `selectForkEntries` refuses a fork that would repeat finished work, or build on compensated work.
  */
 
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
@@ -84,6 +89,7 @@ export async function selectForkEntries(
   await addLaterCompensations(client, { job, history })
   const { source, copy, repeated, hasCode } = await planFork(toSource(client, job, history, cut))
   for (const child of source.handles) if (!copy.kept.has(child)) throw handleError(child)
+  // The calls of other branches that the fork makes again, without their results.
   const restarted = [...copy.calls.keys()].filter(
     (record) => source.later.has(record) && !copy.kept.has(record) && !source.undone.has(record),
   )
@@ -121,12 +127,17 @@ interface ForkPlan extends Branches {
 }
 
 async function findBranches(source: ForkSource): Promise<ForkPlan> {
+  // A completed run has no call without a record, so with no later call there is nothing to find.
   const isSettled = source.later.size === 0 && source.job.status === 'completed'
   const replayed = isSettled ? undefined : await replayBranches(source)
   return { source, hasCode: replayed !== undefined, ...(replayed ?? inferBranches(source)) }
 }
 
-/** A short step is stored when it ends, so the history before it can hold the failure that has stopped the run. */
+/**
+ * A short step is stored only when it ends, so the history before the cut can hold the failure of another branch that has stopped
+ * the run. The fork tries such calls again if that repeats no finished work: preferably all of them, or else those that ran
+ * beside the cut.
+ */
 async function planFork(source: ForkSource): Promise<ForkPlan> {
   const { job, history, cut, earlier, later } = source
   const plan = await findBranches(source)
@@ -138,6 +149,7 @@ async function planFork(source: ForkSource): Promise<ForkPlan> {
   const isConcurrent = (call: CallRecord, { endAt = 0, endedAtMs = 0 }: CallRecord): boolean =>
     turnOf(history, call) < endAt || (call.turn === undefined && call.startedAtMs < endedAtMs)
   const concurrent = fatal.filter((one) => isConcurrent(cut, one))
+  // A child whose handle the function already had cannot be begun again.
   const begun = new Set([...earlier].map((one) => one.kind === 'begin' && childOf(source, one)))
   for (const failures of [fatal, concurrent]) {
     const reopened = new Set(failures.filter((one) => !begun.has(one)))
@@ -153,6 +165,7 @@ async function planFork(source: ForkSource): Promise<ForkPlan> {
     const isHarmless = !losesWork && !next.throws && next.repeated.length === 0
     if (fits && isHarmless) return next
   }
+  // A copied failure is acceptable only if it came before the cut, and the function goes on after it.
   const [failure] = plan.throws ? [...concurrent, ...fatal] : concurrent
   if (failure === undefined) return plan
   throw new InvalidArgumentError(
@@ -234,7 +247,8 @@ function toSource(
 
 /**
  * Decides from the journal alone. A call that was made before the cut ended does not depend on it. A later one does, unless
- * something else has ended beside the cut, and then only the code can tell.
+ * something else has ended beside the cut. Then only the code can tell, so finished later calls are reported as `repeated`,
+ * and the fork is refused.
  */
 function inferBranches(source: ForkSource): Branches {
   const { history, cut, later, earlier, before } = source
@@ -256,6 +270,7 @@ function inferBranches(source: ForkSource): Branches {
     [...earlier].some(endedBesideCut) ||
     [...later].some((one) => one.end && one.end !== 'cancelled' && mayBeConcurrent(one))
 
+  // Finished work is kept. So is any other result that the function needs to get as far as that work, which is up to `neededTo`.
   const ended = [...concurrent].filter(({ end }) => end !== undefined && end !== 'cancelled')
   ended.sort((a, b) => (a.endAt as number) - (b.endAt as number))
   const madeIn = (one: CallRecord): number => Math.min(turnOf(history, one), endAt - 1)
@@ -272,6 +287,7 @@ function inferBranches(source: ForkSource): Branches {
   // What was made after a result that the fork lacks may have followed from it.
   const gapAt = ended.find((one) => !isKept(one))?.endAt ?? Infinity
   const copy = new ForkCopy(source)
+  // A turn is the position of a result, so it changes when that result is copied. This maps the old positions to the new.
   const turns = new Map<number | undefined, number>()
   const toCall = (record: CallRecord): ForkCall => {
     const turn = madeIn(record)

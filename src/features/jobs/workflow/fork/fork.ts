@@ -198,7 +198,11 @@ async function prepareFork(
   return { origin: { job: origin, history }, job, forkOf, copy, unshared }
 }
 
-/** Writes what the stored run lacks, and queues it. Other calls with the same id may do so concurrently. */
+/**
+ * Writes what the stored run lacks, and queues it. Other calls with the same id may do so concurrently, so each round reads the run
+ * and takes the next step from what it finds: copy the rest of the journal, share the copied steps, and finally queue the run.
+ * @returns `discarded` if an earlier, failed copy was deleted, and `blocked` if something else has written to the run.
+ */
 async function completeFork(
   client: JobClient,
   fork: Fork,
@@ -207,6 +211,7 @@ async function completeFork(
   const { forkOf, copy } = fork
   const { id } = fork.job
   const sharesSteps = copy.fork?.sharesSteps === true
+  // The usual case needs no read: the run is new, and shares nothing.
   let isComplete = isNew && (await copyJournal(client, fork, 0)) && !sharesSteps
   while (!isComplete) {
     const stored = await client.getStored(id)
@@ -222,6 +227,7 @@ async function completeFork(
       return 'complete'
     }
     if (history.length < stored.entries) throw new Error('it is no longer stored')
+    // A worker has failed the run, because its delay ended before the copy did.
     if (stored.status === 'failed') {
       if (isNew) throw new Error('the copy took too long')
       if (sharesSteps) await releaseEndedRuns(client, fork.origin)

@@ -2,9 +2,17 @@
  * Decides which run compensates a step that forks have copied: the last one to give it up. A run that completes, continues as
  * new or passes a pivot never gives up its steps.
  *
- * An original and its forks share a `Ledger`. Any of them can be removed, so each has a replica in its journal. A new version
- * is written to the replicas in the order of the members, each with compare-and-set, and counts only once all have it. The first
- * remaining replica therefore orders concurrent changes, and the next writer completes an interrupted one.
+ * For example, a run has charged a card, and is forked after that step. If the original then fails, it must not refund, because the
+ * fork relies on the charge. If the fork fails too, the fork refunds.
+ *
+ * An original and its forks are the members of a `Ledger`. It names each step by a *reference*, and has three facts for each member:
+ * - `copied`: the steps that it relies on besides its own. `shareSteps` adds them.
+ * - `isReleased`: it has given up all of them. `claimSteps` sets this, and `reacquireSteps` takes it back for a `resume`.
+ * - `claimed`: the steps that it compensates. A step is claimed at most once, and only when no other member relies on it.
+ *
+ * Any member can be removed, so each has a replica of the ledger in its journal. A new version is written to the replicas in the
+ * order of the members, each with compare-and-set, and counts only once all have it. The first remaining replica therefore orders
+ * concurrent changes, and the next writer completes an interrupted one.
  */
 import { CapabilityMissingError, InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { hasEnded, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
@@ -24,13 +32,14 @@ export interface StoredRun {
 export type StepOwner = LedgerMember & Record<'number' | 'generation', number>
 
 type RunIdentity = Pick<StoredJob, 'id' | 'createdAtMs'>
-/** `runs` has the members that are still stored, at their indexes. */
+/** Returns `ledger` itself to change nothing. `runs` has the members that are still stored, at their indexes. */
 type Change = (ledger: Ledger, runs: readonly (StoredRun | undefined)[]) => Ledger
 
 /** A ledger must fit in one journal entry. */
 const membersMax = 200
 const copiesMax = 15_000
 
+/** The run's place among the members, or -1. An id can be reused, so the time of creation is compared too. */
 const indexOf = (ledger: Ledger | undefined, { id, createdAtMs }: RunIdentity): number =>
   ledger?.members.findIndex((one) => one.id === id && one.createdAtMs === createdAtMs) ?? -1
 
@@ -52,7 +61,7 @@ export function findOwner({ ledger, records }: History, key: string): StepOwner 
 export const referenceOf = (run: StoredRun, record: CallRecord): string | undefined =>
   record.hasUndo ? nameOf(run, record) : undefined
 
-/** The original's record does not show a compensation that a deploy has added later. */
+/** The reference of a step, even if its record shows no compensation: a deploy may have added one later. */
 function nameOf({ job, history }: StoredRun, record: CallRecord): string | undefined {
   if (!record.mayHaveEffect || !history.isOwn(record)) return undefined
   const { shared, key, firstAt, generation } = record
@@ -114,6 +123,7 @@ export async function shareSteps(
     const current = runs[indexOf(ledger, origin.job)]
     if (current === undefined)
       throw new InvalidArgumentError(`run "${id}" was removed or continued as new during the fork`)
+    // The fork was planned with current code, which may compensate steps that the original stored without a compensation.
     for (const record of current.history.records.values())
       record.hasUndo ||= copied.has(nameOf(current, record) ?? '')
     for (const record of findUndone(client, current, ledger))
@@ -160,9 +170,11 @@ export async function claimSteps(
   const references = records.flatMap((record) => referenceOf(run, record) ?? [])
   const { members } = await updateLedger(client, run, (ledger, runs) => {
     const self = ledger.members[index] as LedgerMember
+    // A repeated call changes nothing, and neither does a worker that has lost its lease.
     if (self.isReleased || runs[index]?.job.lease !== run.job.lease) return ledger
     const shared = new Set(ledger.members.flatMap(({ copied }) => copied))
     const givenUp = references.filter((one) => shared.has(one))
+    // Of the steps given up, those stay free that no member has claimed, and on which no other member still relies.
     const free = new Set(givenUp)
     for (const [at, member] of ledger.members.entries()) {
       for (const one of member.claimed) free.delete(one)
@@ -176,6 +188,7 @@ export async function claimSteps(
       ...(run.history.stop === undefined ? { aborted: givenUp } : { isReleased: true }),
     })
   })
+  // The run compensates its unshared steps, and the shared ones that it has claimed.
   const left = new Set(members.flatMap(({ copied }) => copied))
   for (const reference of members[index]?.claimed ?? []) left.delete(reference)
   return new Set(records.filter((record) => !left.has(referenceOf(run, record) ?? '')))
@@ -220,31 +233,40 @@ const hasGivenUp = ({ job, history }: StoredRun): boolean =>
   (job.status === 'failed' || job.status === 'cancelled') &&
   ![...history.pivots].some(({ end }) => end === 'completed' || end === 'skipped')
 
-/** Retries after each conflict. `change` returns its argument to change nothing. */
+/** Reads the ledger, changes it, and writes it to all replicas. It starts over after each conflict. */
 async function updateLedger(client: JobClient, from: StoredRun, change: Change): Promise<Ledger> {
   const { continuations } = from.history
   const known = ledgerOf(from) ?? { version: 0, continuations, members: [toMember(from.job, [])] }
   for (;;) {
     const runs: (StoredRun | undefined)[] = []
     const latest = await readReplicas(client, known, runs)
+    // A run that was cancelled or forced without a worker could not release its steps, so the next writer does that for it.
     const ended = runs.flatMap((run, at) =>
       run && hasGivenUp(run) && !latest.members[at]?.isReleased ? [at] : [],
     )
     const observed = ended.reduce((all, at) => withMember(all, at, { isReleased: true }), latest)
     const changed = change(observed, runs)
+    // A run that is alone shares nothing, and needs no stored ledger.
     if (changed.members.length === 1) return changed
-    const next = changed === latest ? latest : { ...changed, version: latest.version + 1 }
+    const isNewVersion = changed !== latest
+    const next = isNewVersion ? { ...changed, version: latest.version + 1 } : latest
+    // The change may have added a member.
     await readReplicas(client, next, runs)
+
     // A `resume` that has taken back its steps fails at this write, before any replica says that they are released.
     const toFence = ended.map((at) => runs[at]).filter((run) => run && ledgerOf(run))
-    if (!(await writeReplicas(client, toFence, (run) => ledgerOf(run) as Ledger))) continue
+    const areFenced = await writeReplicas(client, toFence, (run) => ledgerOf(run) as Ledger)
+    if (!areFenced) continue
+
+    // Without a new version, this still completes the write of an earlier one that was interrupted.
     const outdated = runs.filter((run, at) => {
       const version = run && ledgerOf(run)?.version
       // A fork that has ended before it got the ledger stays incomplete.
       if (version === undefined) return run && (at === 0 || !hasEnded(run.job.status))
-      return next !== latest || version < next.version
+      return isNewVersion || version < next.version
     })
-    if (await writeReplicas(client, outdated, () => next)) return next
+    const isStored = await writeReplicas(client, outdated, () => next)
+    if (isStored) return next
   }
 }
 

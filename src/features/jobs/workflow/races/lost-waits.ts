@@ -16,11 +16,12 @@ import type { EndedEntry, SignalEntry } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
 import { rulesOf } from '../rules.ts'
-import { isPendingLoser, type Tracked } from './subscribers.ts'
+import { isPendingLoser, type Tracked } from './tracked.ts'
 
 /** A loser can stay pending for the whole run, so only this many waits that are younger than its race cost a replay in vain. */
 const lateProbesMax = 4
 
+/** The result of a probe, which is that second replay. It holds only in the turn in which it was made, or while a step runs. */
 interface Verdict {
   readonly turn: number
   /** The loser to which the message would go. */
@@ -46,6 +47,7 @@ export class LostWaits {
     return false
   }
 
+  /** Whether the wait must leave its messages alone for now, by the graph of promises or by the verdict of a probe. */
   has(call: Call): boolean {
     const { subscribers, matcher, pending } = this.#replay
     if (!subscribers.hasRaced) return false
@@ -82,6 +84,7 @@ export class LostWaits {
     return waits.filter((wait) => !probe.subscribers.isLost(wait))
   }
 
+  /** In a run that release 0.6 or earlier began, a held-back message stays unread until its wait is awaited again. */
   get #isDeferred(): boolean {
     return rulesOf(this.#run.meta).defersConverters
   }
@@ -96,6 +99,7 @@ export class LostWaits {
     return messageAt < last.at && Boolean(hasLost)
   }
 
+  /** Whether an opaque loser may wrap this wait, and no verdict of this turn says so. */
   needsProbe(call: Call): boolean {
     const { subscribers, matcher } = this.#replay
     if (subscribers.opaqueLosers.size === 0 || subscribers.promiseOf(call)?.hasListener)
@@ -106,7 +110,11 @@ export class LostWaits {
     return this.#lateProbes < lateProbesMax && [...subscribers.opaqueLosers].some(isPendingLoser)
   }
 
-  /** @param entry by which the wait would consume its message. */
+  /**
+   * Replays a copy of the history, gives the wait its message there, and records what came of it. The loser that has resolved is the
+   * wait's wrapper, provided that the function has done nothing else.
+   * @param entry by which the wait would consume its message.
+   */
   async probe(call: Call, entry: EndedEntry): Promise<void> {
     const { subscribers, matcher, history } = this.#replay
     const { about, client } = this.#run
@@ -132,6 +140,7 @@ export class LostWaits {
     const resolved = hasMovedOn
       ? undefined
       : losers.find(({ state, mayBeLost, isVoid }) => state !== 'pending' && mayBeLost && !isVoid)
+    // The probe has promises of its own. `index` finds the same promise in the real replay.
     const wrapper = [...subscribers.opaqueLosers].find(({ index }) => index === resolved?.index)
     if (wrapper === undefined && subscribers.possibleWrappers(call).length === 0)
       this.#lateProbes += 1

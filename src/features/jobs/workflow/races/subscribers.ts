@@ -1,95 +1,34 @@
 /**
  * Tracks who is waiting for the promises of one replay, so that a wait which has lost a race consumes no message.
  *
- * Stored runs depend on the order of microtasks, which a subclass of `Promise` would change. So a tracked promise stays native, and
- * gets a prototype that sees `then` and `await`. A race does not tell one entry about the others, so the combinators of `Promise`
- * are wrapped while a turn runs, and restored when it ends.
+ *     for (;;) {
+ *       const signal = flow.waitForSignal('paid')
+ *       if (await Promise.race([signal, flow.sleep('remind', dayMs)])) break
+ *     }
+ *
+ * After the sleep has won, the first wait is still pending. If it consumed the next signal, nothing would receive that signal.
+ * `promise-hooks.ts` reports each use of a promise, and this class records the uses as a graph of `Tracked` nodes. It answers
+ * `isLost` from that graph. These terms recur:
+ * - A *loser* is an entry of a race that was still pending when the race was decided.
+ * - An *opaque* promise has an unknown source, such as an async function. The graph cannot show which waits are behind it, so
+ *   `lost-waits.ts` finds that out with a trial replay. The opaque loser behind which a wait stands is that wait's *wrapper*.
+ * - A wait is *superseded* when the function makes a wait of the same name while it is pending, as in the loop above.
  */
 import { captureFrames } from '../repair/call-stacks.ts'
 import type { Call } from '../replay/call.ts'
-import type { CallbackKind, RunRules } from '../rule-types.ts'
-
-type AnyPromise = Promise<unknown>
-type Handler = ((value: unknown) => unknown) | null | undefined
-
-export class Tracked {
-  state: 'pending' | 'fulfilled' | 'rejected' = 'pending'
-  isAwaited = false
-  /** Code has been given its value, or will be. */
-  isUsed = false
-  /** It had its value in the turn in which it was first seen. */
-  isInstant = false
-  /** It only handles the errors of its parent. */
-  isCatch = false
-  /** What the callback does that has derived it from its parent. */
-  callback: CallbackKind = 'converts'
-  /** As an entry of a race, it has resolved with `undefined`, so it has run for its effects. */
-  isVoid = false
-  /** How many waits had been made when it last lost a race. */
-  lostAfter: number | undefined
-  readonly derived: Tracked[] = []
-  /** The results of the undecided races that it is in. */
-  readonly races: Set<Tracked> = new Set()
-  /** The same in every replay. */
-  readonly index: number
-  readonly turn: number
-  /** Its source is unknown, as for the result of an async function. */
-  readonly isOpaque: boolean
-  /** It may be a constant, or derive from one. */
-  mayBeConstant: boolean
-
-  constructor(index: number, turn: number, isOpaque: boolean) {
-    this.index = index
-    this.turn = turn
-    this.isOpaque = isOpaque
-    this.mayBeConstant = isOpaque
-  }
-
-  /** Whether its value could only go to races that are decided, and no callback on the way can have an effect. */
-  get isLost(): boolean {
-    return this.#endsInLostRaces(false)
-  }
-
-  /** As `isLost`, unless a trial shows that a callback has an effect. */
-  get mayBeLost(): boolean {
-    return this.#endsInLostRaces(true)
-  }
-
-  /** Whether its value reaches a callback that changes the function's state, or is wanted beside a callback that has lost. */
-  get hasListener(): boolean {
-    return this.derived.some(
-      (one) =>
-        one.callback === 'changes' ||
-        one.hasListener ||
-        (one.callback === 'unknown' && one.hasEverLost && !this.mayBeLost),
-    )
-  }
-
-  get hasEverLost(): boolean {
-    return this.lostAfter !== undefined || this.derived.some(({ hasEverLost }) => hasEverLost)
-  }
-
-  get isReceived(): boolean {
-    return this.isAwaited || this.isUsed || this.derived.some(({ isReceived }) => isReceived)
-  }
-
-  #endsInLostRaces(passesUnknown: boolean): boolean {
-    const passes = ({ callback }: Tracked): boolean =>
-      callback === 'converts' || (passesUnknown && callback === 'unknown')
-    if (this.isAwaited || !this.derived.every(passes)) return false
-    const next = [...this.races, ...this.derived.filter((one) => !one.#isIdleCatch)]
-    if (next.length === 0) return this.lostAfter !== undefined
-    return next.every((one) => one.#endsInLostRaces(passesUnknown))
-  }
-
-  get #isIdleCatch(): boolean {
-    const hasSubscriber = this.isAwaited || this.races.size + this.derived.length > 0
-    return this.isCatch && !hasSubscriber && this.lostAfter === undefined
-  }
-}
+import type { RunRules } from '../rule-types.ts'
+import {
+  type AnyPromise,
+  type Combinator,
+  observePromise,
+  type PromiseObserver,
+  setObserver,
+} from './promise-hooks.ts'
+import { isPendingLoser, Tracked } from './tracked.ts'
 
 interface Wait {
   readonly tracked: Tracked
+  /** How many waits were made before it. Compared with `lostAfter`, it shows whether the wait is older than a race's end. */
   readonly number: number
   /** Where the function has made it. */
   readonly place: string | undefined
@@ -108,96 +47,18 @@ interface LateDelivery {
   readonly losers: Tracked[]
 }
 
-type Combinator = 'race' | 'any' | 'all' | 'allSettled'
-
-/** Those of the replay whose turn is running. */
-let current: Subscribers | undefined
-
-/** Built-in methods read `constructor` and call `then`, which must not count as subscriptions. */
-function untracked<Value>(action: () => Value): Value {
-  const before = current
-  current = undefined
-  try {
-    return action()
-  } finally {
-    current = before
-  }
-}
-
-const trackedPrototype: object = Object.create(Promise.prototype, {
-  // `await` reads this property, and does not call `then`.
-  constructor: {
-    get(this: AnyPromise) {
-      current?.onAwait(this)
-      return Promise
-    },
-  },
-  // biome-ignore lint/suspicious/noThenProperty: the prototype of promises
-  then: {
-    writable: true,
-    value(this: AnyPromise, onValue: Handler, onError: Handler) {
-      const next = untracked(() => Promise.prototype.then.call(this, onValue, onError))
-      current?.onDerived([this], next, typeof onValue !== 'function', onValue)
-      return next
-    },
-  },
-  finally: {
-    writable: true,
-    value(this: AnyPromise, onEnd: () => void) {
-      const next = untracked(() => Promise.prototype.finally.call(this, onEnd))
-      current?.onDerived([this], next, false, onEnd)
-      return next
-    },
-  },
-})
-
-interface Slot {
-  original: (entries: unknown) => AnyPromise
-  readonly wrapper: unknown
-}
-
-function createSlot(name: Combinator): Slot {
-  const slot = { original: Promise[name] as (entries: unknown) => AnyPromise, wrapper }
-  function wrapper(this: unknown, given: Iterable<unknown>): AnyPromise {
-    const subscribers = current
-    if (subscribers === undefined || this !== Promise) return slot.original.call(this, given)
-    let entries: unknown[]
-    try {
-      entries = [...given]
-    } catch (error) {
-      return Promise.reject(error)
-    }
-    return untracked(() =>
-      subscribers.combine(name, entries, () => slot.original.call(this, entries)),
-    )
-  }
-  return slot
-}
-
-const slots = {
-  race: createSlot('race'),
-  any: createSlot('any'),
-  all: createSlot('all'),
-  allSettled: createSlot('allSettled'),
-}
-
-/** The combinator to install. One that other code has put in place of the wrapper stays. */
-function choose<Method>(slot: Slot, installed: Method, isActive: boolean): Method {
-  if (isActive === (installed === slot.wrapper)) return installed
-  if (isActive) slot.original = installed as Slot['original']
-  return (isActive ? slot.wrapper : slot.original) as Method
-}
-
 /** Marks the promises of calls other than waits. A `WeakSet` of them would slow down garbage collection. */
 const otherCall = Symbol('flow call')
 type Marked = AnyPromise & { [otherCall]?: true }
 
-export class Subscribers {
+export class Subscribers implements PromiseObserver {
   /** Entries of unknown source that have lost a race and are pending. */
   readonly opaqueLosers: Set<Tracked> = new Set()
+  /** Until the first race nothing can be lost, and callers skip their checks. */
   hasRaced = false
   onLost: ((loser: Tracked) => void) | undefined
   #tracked: WeakMap<object, Tracked> | undefined
+  /** By the key of the call. */
   readonly #waits = new Map<string, Wait>()
   readonly #turn: () => number
   readonly #rules: RunRules
@@ -213,22 +74,19 @@ export class Subscribers {
 
   /** Call it when a turn starts and when it ends. */
   setActive(isActive: boolean): void {
-    if (isActive === (current === this)) return
-    current = isActive ? this : undefined
-    if (!Object.isExtensible(Promise)) return // as with --frozen-intrinsics
-    // This runs twice for each step, and a loop over the names takes several times as long.
-    Promise.race = choose(slots.race, Promise.race, isActive)
-    Promise.any = choose(slots.any, Promise.any, isActive)
-    Promise.all = choose(slots.all, Promise.all, isActive)
-    Promise.allSettled = choose(slots.allSettled, Promise.allSettled, isActive)
+    setObserver(this, isActive)
   }
 
-  /** @param method of `flow`, which is running. */
+  /**
+   * Called for each flow call. Only waits for messages are tracked from the start. Other calls are just marked as not opaque.
+   * @param method of `flow`, which is running.
+   */
   onCall({ key, plan }: Pick<Call, 'key' | 'plan'>, promise: AnyPromise, method: unknown): void {
     if (plan.inboxes === undefined) {
       ;(promise as Marked)[otherCall] = true
       return
     }
+    // Under the rules of 0.6 and earlier all waits have the same place, so a repeated wait always supersedes the earlier one.
     const place = this.#rules.defersConverters ? undefined : captureFrames(method, 1)[0]?.place
     this.#waits.set(key, { tracked: this.#track(promise, false), number: this.#waits.size, place })
     const earlier = this.#superseded
@@ -253,6 +111,7 @@ export class Subscribers {
     })
   }
 
+  /** Whether the wait must leave its messages alone. */
   isLost({ key }: Call): boolean {
     const wait = this.#waits.get(key)
     if (wait === undefined) return false
@@ -290,6 +149,7 @@ export class Subscribers {
     if (tracked !== undefined) tracked.isAwaited = true
   }
 
+  /** Adds an edge from each tracked source. What is derived from an opaque promise, or by an unknown callback, is opaque too. */
   onDerived(
     sources: readonly unknown[],
     promise: AnyPromise,
@@ -325,6 +185,11 @@ export class Subscribers {
     return result
   }
 
+  /**
+   * Adds an edge from each entry to the result, and watches the entries to learn which one wins. The watchers subscribe before the
+   * real combinator does, so the race is decided here before the function continues.
+   * @param endsAtError `true` for `race`. With `any`, only a fulfilled entry wins.
+   */
   #race(entries: readonly unknown[], endsAtError: boolean, run: () => AnyPromise): AnyPromise {
     this.hasRaced = true
     // Subscribing to a foreign thenable a second time could start its work again.
@@ -335,6 +200,7 @@ export class Subscribers {
     const onSettled = (member: Tracked, state: Tracked['state']): void => {
       member.isInstant ||= member.mayBeConstant && member.turn === this.#turn()
       member.state = state
+      // A loser that settles in the turn of a late delivery has got its value from that message.
       const late = this.#lateDeliveries.at(-1)
       const wasLoser = this.opaqueLosers.delete(member)
       if (wasLoser && late?.turn === this.#turn()) late.losers.push(member)
@@ -360,6 +226,7 @@ export class Subscribers {
     return result
   }
 
+  /** Removes the edges of a race that has ended, and marks its pending entries as losers. */
   #decide(race: Tracked, members: readonly Tracked[], winner: Tracked): void {
     winner.isUsed = true
     for (const member of members) {
@@ -387,13 +254,8 @@ export class Subscribers {
     const tracked = new Tracked(this.#count++, this.#turn(), isOpaque)
     this.#tracked ??= new WeakMap()
     this.#tracked.set(promise, tracked)
-    if (Object.getPrototypeOf(promise) === Promise.prototype)
-      Reflect.setPrototypeOf(promise, trackedPrototype)
-    // Without the prototype, a later `await` would go unseen.
-    tracked.isAwaited = Object.getPrototypeOf(promise) !== trackedPrototype
+    // A later `await` of a promise that cannot be observed would go unseen, so it counts as awaited from the start.
+    tracked.isAwaited = !observePromise(promise)
     return tracked
   }
 }
-
-export const isPendingLoser = (entry: Tracked): boolean =>
-  entry.state === 'pending' && entry.mayBeLost

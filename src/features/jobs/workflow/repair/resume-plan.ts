@@ -1,5 +1,9 @@
 /**
- * Decides from a run's history which calls a repair executes again. A finished step gets a new id only if it was compensated.
+ * Decides from a run's history which calls a `resume` executes again. It does no I/O. A plan has three parts:
+ * - `keys`: calls that run again with their ids, so that other systems can deduplicate them. These are the failed calls, and those that
+ *   the failure interrupted.
+ * - `undone`: steps that were compensated, and run again with new ids. Only a child that its parent resumes may have any.
+ * - `markers`: finished steps that run again only if the function reaches them after the repair, such as those of a `finally` block.
  */
 
 import { HoldfastError } from '../../../../core/errors/errors.ts'
@@ -45,6 +49,7 @@ export function isGuessedFailure(history: History): boolean {
   )
 }
 
+/** The steps and children of the function itself, without compensations and `onCancel` handlers. */
 const listWork = ({ records }: History): CallRecord[] =>
   [...records.values()].filter(({ isWork, isUndo, isCleanup }) => isWork && !isUndo && !isCleanup)
 
@@ -92,6 +97,7 @@ export function markFinallySteps(
 const isCausedBy = (error: JobError['cause'], cause: JobError): boolean =>
   error !== undefined && (error.message === cause.message || isCausedBy(error.cause, cause))
 
+/** Whether the call ran after this position. One that an earlier repair has moved counts by its latest entry. */
 export const isAfter = ({ firstAt, lastAt, isMovable }: CallRecord, at: number): boolean =>
   (isMovable ? lastAt : firstAt) > at
 
@@ -130,6 +136,7 @@ function requireRepeatable(
   }
 }
 
+/** See the top of this file. */
 export interface ResumePlan extends Pick<ResumeEntry, 'keys' | 'undone'> {
   readonly markers: readonly Entry[]
 }
@@ -162,6 +169,7 @@ export function planResume(run: StoredRun, isForParent: boolean): ResumePlan {
   }
   requireRepeatable(run, work, new Set(undone))
   const failedKeys = failedKeysOf(history)
+  // A child without an end, or a call that ended without success after the run had stopped.
   const wasInterrupted = ({ child, endAt, isUnsuccessful }: CallRecord): boolean =>
     endAt === undefined ? child !== undefined : isUnsuccessful && endAt > (stop?.at ?? Infinity)
   // With the same results, a child that threw its own error would throw it again.

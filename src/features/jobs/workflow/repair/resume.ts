@@ -1,6 +1,11 @@
 /**
- * `retry` of a parked run and `resume` of a failed one. Both reopen the failed calls. A failed child keeps its id: the command
- * checks that it can continue, and the parent's worker continues it, so that a crash cannot separate the two.
+ * `retry` of a parked run and `resume` of a failed one. Both append entries that reopen the failed calls, and make the run due.
+ * - A parked run has not ended, so `retryRun` only appends a `retry` entry.
+ * - A failed run has ended. `resumeEndedRun` appends a `resume` entry and revives the job in one write, which fails if the journal has
+ *   grown since it was read. `resume-plan.ts` chooses the calls that run again.
+ *
+ * A failed child keeps its id, so that its finished steps are not repeated. The command only checks that the child can continue
+ * (`planChild`). The parent's worker continues it later, so that a crash cannot separate the two.
  */
 
 import { isHoldfastError } from '../../../../core/errors/errors.ts'
@@ -39,6 +44,7 @@ import {
 const loadChecks = lazyModule(() => import('./check-children.ts'))
 const loadFallbacks = lazyModule(() => import('./fallbacks.ts'))
 
+/** Release 0.4 did not store which call had failed the run. If that had to be guessed, a replay verifies it. */
 async function checkGuess(client: JobClient, id: string, history: History): Promise<void> {
   if (isGuessedFailure(history))
     await (await loadFallbacks()).correctGuessedFailure(client, id, history)
@@ -109,6 +115,7 @@ async function findReasonToLeave(client: JobClient, job: StoredJob): Promise<str
 }
 
 /**
+ * @param isForParent the run is a child, and its parent's worker continues it. It may then also repeat compensated steps.
  * @returns `false` if the run has changed since it was read, or one of its children has yet to end.
  */
 export async function resumeEndedRun(
@@ -129,6 +136,7 @@ export async function resumeEndedRun(
   const wasForced = end.status === 'failed' && end.error.code === 'forced'
   const { outcome } = await writeRetry(client, job, {
     from: [job.status],
+    // `reacquireSteps` appends to the journal, and those entries must not count as a conflict.
     seen: job.entries + (await reacquireSteps(client, { job, history })),
     entries: [
       ...withdrawRequests(client, id, history),
@@ -138,6 +146,7 @@ export async function resumeEndedRun(
     attempt: wasForced ? Math.min(job.attempt, 1) : 0,
     status: 'running',
   }).catch(async (error: unknown) => {
+    // The run stays ended, so it gives back the shared steps that it has just taken.
     if (isHoldfastError(error) && error.code === 'unique-key-held')
       await releaseEndedRuns(client, { job, history })
     throw error
@@ -153,6 +162,7 @@ export async function resumeEndedRun(
   return true
 }
 
+/** A child must not continue after its parent has replaced it, compensated it or stopped. */
 async function requireNotUndoneByParent(client: JobClient, { id, meta }: StoredJob): Promise<void> {
   const { parent } = parseMeta(meta)
   if (parent === undefined) return
@@ -167,6 +177,10 @@ async function requireNotUndoneByParent(client: JobClient, { id, meta }: StoredJ
     throw cannotResume(id, `its parent "${parent.id}" has given it up; resume or fork the parent`)
 }
 
+/**
+ * It writes nothing to the run, so it also serves to test whether a child could be resumed.
+ * @returns `undefined` if the run has to wait for the end of a child.
+ */
 async function buildResumeEntries(
   client: JobClient,
   job: StoredJob,
@@ -229,7 +243,19 @@ export async function planChildren(
     .sort((a, b) => Number(a.type === 'child') - Number(b.type === 'child'))
 }
 
-/** Without entries, the worker begins a new child. @param continued gets a child that no other can replace. */
+/**
+ * Decides what becomes of the child of a reopened call. The cases are tried in this order:
+ *
+ * | the child | result |
+ * | --- | --- |
+ * | is still running | `reattached`: the parent waits for it. If it is stopping, `undefined`: the command must wait for its end. |
+ * | has completed meanwhile, or was cancelled on purpose | its end is copied to the parent |
+ * | has had no effect | no entries: the worker begins a new child |
+ * | may have had an effect, and belongs to a fork's original or is a run that is no longer stored | the command is refused |
+ * | may have had an effect | `reattached`: the worker retries the job, or resumes the run, under the same id |
+ *
+ * @param continued gets a child that no other can replace.
+ */
 async function planChild(
   id: string,
   history: History,
@@ -278,6 +304,7 @@ async function planChild(
   const hasNeverRun = job.startedAtMs === undefined && record.previousEndId === undefined
   if (hasNeverRun && !hasMessages) return []
   if (isJob) return hasNoEffect ? [] : reattach(endIdOf(job))
+  // The child is a run. A new one would repeat its lasting work, and lack the messages that were sent to it.
   const own = await readHistory(client, child.id)
   const needsMessages = own.messages.size > 0 && failedKeysOf(own).length > 0
   const isWorthResuming = !own.hasCleanup && (!hasNoEffect || needsMessages)

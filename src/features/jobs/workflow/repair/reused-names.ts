@@ -1,6 +1,18 @@
 /**
- * Calls are matched by name and number. After a repair the function takes another path, so a call can match the record of one
- * that followed the failure: in a `catch`, or in a later iteration of a loop. This replays the failure, and compares both paths.
+ * Keeps a repaired run from giving a call the stored result of another call with the same name.
+ *
+ *     try { await flow.step('ship', ship) } catch (error) { await flow.step('notify', apologize); throw error }
+ *     await flow.step('notify', confirm)
+ *
+ * Calls are matched by name and number. If `ship` fails, `apologize` is stored as the first `notify`. After an operator has resumed
+ * the run and `ship` succeeds, `confirm` is the first `notify`, and would be skipped as already done. The same happens to a later
+ * iteration of a loop.
+ *
+ * So the history is replayed once up to each repair, with a trace of the call stacks, to learn which code made the calls that
+ * followed the failure. Each new call is then compared with that trace. There are three outcomes:
+ * - It is the same code, so the match stands.
+ * - It is plainly other work. The record is `replaced`, and the call runs with a new id.
+ * - It is unclear, or work would run twice. The run is parked with one of the reasons at the end of this file.
  */
 import { encodeAccepted } from '../../core/values.ts'
 import { type ReplayedRun, type ReplayHost, startReplay } from '../definition.ts'
@@ -15,6 +27,7 @@ import { copyHistory } from '../replay-stored.ts'
 import { rulesOf } from '../rules.ts'
 import { captureFrames, type Frame, isOtherPlace } from './call-stacks.ts'
 
+/** A flow call of one replay, with what is needed to recognize it in another. */
 interface TracedCall {
   readonly key: string
   /** With its kind. */
@@ -29,6 +42,7 @@ interface TracedCall {
   readonly work: string | undefined
 }
 
+/** A call that followed a failure, as the replay up to the repair made it. */
 interface StoredCall extends TracedCall {
   /** The records that belong to it. `flow.begin` has two. */
   readonly keys: readonly string[]
@@ -45,6 +59,7 @@ function nameOf(key: string): string {
 const recordOf = (history: History, key: string): CallRecord | ValueRecord | undefined =>
   history.records.get(key) ?? history.values.get(key)
 
+/** The position of the repair that has undone the failure which this call followed. */
 const repairOf = (record: CallRecord | ValueRecord): number | undefined =>
   record.repairedAt ?? record.replacedAfter
 
@@ -58,6 +73,7 @@ function describeWork(run: ReplayedRun, { plan, input }: CallSource): string | u
   }
 }
 
+/** Starts a replay that appends each of its flow calls to `trace`. */
 async function startTracing(
   run: ReplayedRun,
   history: History,
@@ -93,6 +109,7 @@ export async function startCheckedReplay(
   const followers = history.revision > 0 ? history.order.filter(repairOf) : []
   if (followers.length === 0) return { replay: await startReplay(run, history, host) }
   const names = new Set(followers.map(({ key }) => nameOf(key)))
+  // With `skip`, an operator has accepted the match for that name.
   for (const { key } of followers) if (recordOf(history, key)?.skips) names.delete(nameOf(key))
   const stored = new Map<string, StoredCall>()
   const displaced: TracedCall[] = []
@@ -100,6 +117,7 @@ export async function startCheckedReplay(
     const before = copyHistory(run.client, run.about.id, history, at)
     const { replay, trace } = await startTracing(run, before)
     await replay.catchUp()
+    // The failed call is the one whose end the repair has changed.
     const failed = trace.find(
       ({ key }) =>
         before.records.get(key)?.isUnsuccessful &&
@@ -111,6 +129,7 @@ export async function startCheckedReplay(
     for (const call of trace) {
       if (!names.has(call.name) || recordOf(history, call.key)?.repairedAt !== at) continue
       isInLaterIteration ||= failed !== undefined && !isOtherPlace(call.frames, failed.frames)
+      // `flow.begin` has a record for the handle and one for the child. Both must be replaced together.
       const workKey = replay.calls.get(call.key)?.plan.childKey ?? call.key
       const keys = [...new Set([workKey, call.key])]
       const isDetached = replay.calls.get(workKey)?.plan.child?.isDetached === true
@@ -127,12 +146,15 @@ export class ReusedNames {
   /** Set with a halt that needs no operator: the records to replace before the next replay. */
   replaced: readonly string[] | undefined
   readonly #replay: Replay
+  /** The live trace of the replay. `check` empties it. */
   readonly #unchecked: TracedCall[]
+  /** The calls that followed a failure, by key. */
   readonly #stored: ReadonlyMap<string, StoredCall>
   /** The calls whose records were replaced. The function may still reach one, as in `finally`. */
   readonly #displaced: readonly TracedCall[]
   /** The stored calls that the function has now made after another result. */
   readonly #moved: StoredCall[] = []
+  /** The calls that the function has made in this replay, by key. */
   readonly #made = new Map<string, TracedCall>()
   /** The names whose numbers have shifted, because another branch has taken the record of a `catch`. */
   readonly #shifted = new Set<string>()
@@ -184,6 +206,7 @@ export class ReusedNames {
     }
   }
 
+  /** The function has reached a call whose record was given to another, so its work would run a second time. */
   #checkDisplaced(call: TracedCall, stored: StoredCall | undefined): Difference | undefined {
     const hasOwnRecord = stored
       ? isSameCode(stored, call)
@@ -192,6 +215,7 @@ export class ReusedNames {
     return own && repeatedCall(own.key)
   }
 
+  /** Judges a call whose key belongs to a call that followed the failure. @returns `undefined` if it may have that record. */
   #checkMatch(
     call: TracedCall,
     stored: StoredCall,
@@ -199,6 +223,7 @@ export class ReusedNames {
   ): Difference | undefined {
     const { history } = this.#replay
     const { repairedAt = Infinity } = recordOf(history, call.key) ?? {}
+    // A call from before the repair only replays what happened then.
     if (call.turn < repairedAt) return undefined
     if (this.#shifted.has(call.name)) return this.#refuse(stored)
     if (!isOtherPlace(call.frames, stored.frames))
@@ -207,6 +232,7 @@ export class ReusedNames {
     const isSameWork = call.work === stored.work
     const record = history.records.get(stored.keys[0] as string)
     if (isSameWork && (record === undefined || record.kind === 'child')) return undefined
+    // If either piece of code also makes another call of this name, the numbers have only shifted, and new ids would repeat work.
     const isRepeat =
       [...this.#stored.values()].some((other) => isSameCode(other, call)) ||
       calls.some((other) => other.turn >= call.turn && isSameCode(other, stored))

@@ -51,6 +51,7 @@ export const inboxOf = (kind: StoredMessage['kind'], name: string): string => `$
 
 export class History {
   readonly stored: JournalEntry[] = []
+  /** Steps, waits, children and compensations, by key. */
   readonly records: Map<string, CallRecord> = new Map()
   readonly values: Map<string, ValueRecord> = new Map()
   /** Calls and values, in the order in which they were first stored. */
@@ -68,6 +69,7 @@ export class History {
   /** Set by the cancel or failure that takes effect. Later completions are not delivered. */
   stop: Stop | undefined
   repair: Repair | undefined
+  /** Failures after which the function went on, as in `finally`, until a worker has found the steps to repeat. */
   unwound: readonly Repair[] = []
   /** The position of the `resume` entry that has replaced the input. */
   inputAt: number | undefined
@@ -76,8 +78,10 @@ export class History {
   parkedSince: Pick<ParkedEntry, 'reason' | 'atMs'> | undefined
   /** A `skip` of calls that the function had not reached, until a worker has acted on it. */
   uncheckedSkip: { readonly at: number; readonly parked: ParkedEntry } | undefined
+  /** Set if this run is a fork. `hasFork` says that it has been forked itself. */
   fork: ForkPoint | undefined
   hasFork = false
+  /** The first positions of calls that a fork relies on, and that no run compensates. */
   readonly pinned: Set<number> = new Set()
   ledger: Ledger | undefined
   ledgerWrites = 0
@@ -322,6 +326,7 @@ export class History {
   }
 
   #applyEnded(entry: EndedEntry, at: number): void {
+    // See `EndedEntry.seen`.
     if (entry.seen !== undefined && (this.completions.at(-1)?.at ?? -1) >= entry.seen) return
     const record = this.#getOrCreateRecord(entry, at)
     // A wait was aborted after its signal had been stored, but before the workflow function got it.
@@ -336,7 +341,10 @@ export class History {
     if (entry.clean) record.hasUnknownOutcome = false
   }
 
-  /** The end of a child from before `continueAsNew` has no record. */
+  /**
+   * The end of a child from before `continueAsNew` has no record. A child that was retried reports its later end under another key,
+   * which completes the call only if a repair has reattached the child.
+   */
   #applyChildEnd({ key, end, atMs }: ChildEntry, at: number): void {
     const later = this.children.has(key) ? undefined : parseLaterEndKey(key)
     const id = later?.childId ?? key

@@ -1,5 +1,12 @@
 /**
- * Applies to a `History` the entries that park a run, and those of the commands that repair it.
+ * Applies to a `History` the entries that park a run, and those of the commands that repair it. A parked run waits for an operator:
+ * - `retry` reopens the calls at which it is parked, and `skip` completes the first of them without a result.
+ * - `rollBack` stops the run, which then compensates its steps.
+ * - `resume` reopens calls of a run that had already ended.
+ *
+ * A run that is parked with the cause `code` differs from its history, and has no failed call. `retry` then only replays it, and
+ * `skip` lets the function leave out the calls that it has not reached. Each command increments `revision`, so that a worker
+ * discards a replay that it has in memory.
  */
 import type { JobError } from '../../core/types.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
@@ -63,6 +70,7 @@ export function applyCancel(history: RepairState, at: number): void {
 }
 
 export function applyParked(history: RepairState, entry: ParkedEntry): void {
+  // A cancel that the parking worker had not read wins, so that the run goes on to compensate.
   const hasMissedCancel = history.stop !== undefined && history.stop.at >= (entry.seen ?? Infinity)
   if (hasMissedCancel) return
   if (entry.refusesSkip && history.uncheckedSkip) countSkips(history, entry.keys, -1)
@@ -91,6 +99,7 @@ export function applyCommand(history: RepairState, entry: CommandEntry, at: numb
   }
   if (entry.type === 'retry' && parked.cause === 'failed')
     history.repair = { at, key: parked.keys[0] ?? '' }
+  // `retry` acts on all parked calls, and `skip` on one at a time.
   const records = recordsOf(history, parked.keys).slice(0, entry.type === 'skip' ? 1 : undefined)
   if (parked.cause === 'failed' || history.hasCleanup) markMovableAfter(history, records, at)
   for (const record of records) {
@@ -103,6 +112,7 @@ export function applyResume(history: RepairState, entry: ResumeEntry, at: number
   const records = recordsOf(history, [...entry.keys, ...entry.undone])
   markMovableAfter(history, records, at)
   for (const record of records) record.reopen()
+  // A compensated step starts over as if it had never run. The new generation gives it a new id.
   for (const record of recordsOf(history, entry.undone)) {
     history.records.delete(undoKey(record.key))
     record.generation += 1
@@ -112,6 +122,7 @@ export function applyResume(history: RepairState, entry: ResumeEntry, at: number
   if (entry.isNewVersion) for (const record of history.order) record.isMovable = true
   if (!entry.isFollowUp) {
     history.repair = { at, key: entry.keys[0] ?? '' }
+    // The callers of earlier requests have been told that the run had ended, so no wait may answer them now.
     for (const message of history.messages.values()) message.isRead ||= message.kind === 'request'
   }
   if (entry.input !== undefined) {
@@ -126,6 +137,7 @@ export function applyResume(history: RepairState, entry: ResumeEntry, at: number
   history.revision += 1
 }
 
+/** See `RepairEntry` for what each type means. */
 export function applyRepair(history: RepairState, entry: RepairEntry, at: number): void {
   if (entry.type === 'repeatable') {
     history.unwound = history.unwound.filter((one) => one.at !== entry.unwoundAt)
@@ -157,6 +169,7 @@ export const isPlainStep = (
 ): boolean =>
   kind === 'step' && end === 'completed' && !hasUndo && !('once' in history.read(lastAt))
 
+/** Frees a key for another call. The old record stays in `order`, so that `reused-names.ts` notices if its code runs again. */
 function replaceRecord(history: RepairState, key: string, at: number, atMs: number): void {
   const previous = history.records.get(key) ?? history.values.get(key)
   if (previous === undefined) return

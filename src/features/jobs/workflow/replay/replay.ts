@@ -4,6 +4,10 @@
  *
  * A first execution gets its results in the same way, so a replay of the same code cannot differ from it. A replay of changed
  * code stops at the first difference.
+ *
+ * It has two sides. `flow.ts` calls `acceptsCall`, `call`, `value` and `finish` on behalf of the function. A worker calls `start` once,
+ * and then `catchUp` and `findDifference` whenever the history has grown. A replay is running until it has an `end` or is `halted`.
+ * The function may run only inside a turn: outside one, it has awaited something that a replay could not repeat.
  */
 
 import { errorText } from '../../../../core/errors/describe-error.ts'
@@ -169,6 +173,7 @@ export class Replay {
       if (completions.next() === undefined) return
       await this.turns.run(Math.min(completions.remaining, turnsMax), () => this.#deliverNext())
     }
+    // After `continueAsNew`, the next input is checked once, while the history still exists.
     if (this.end?.kind !== 'continued' || this.nextInput || this.stop) return
     try {
       this.nextInput = await this.#resolveInput(this.end.input, this.end.options)
@@ -187,6 +192,7 @@ export class Replay {
     const { end, pending, history } = this
     if (end?.kind === 'threw')
       return unreachedCalls(keys, errorText(end.error), toJobError(end.error))
+    // For the message, a call without a record is the likeliest to have taken the place of the missing ones.
     const [call] = [...pending].sort(
       (a, b) => Number(history.records.has(a.key)) - Number(history.records.has(b.key)),
     )
@@ -226,6 +232,7 @@ export class Replay {
   /** Call it first in every flow call that is matched with the history. @returns `false` if the call must have no effect. */
   acceptsCall(method: string, isAsync: boolean): boolean {
     if (this.turns.isActive) return this.#isRunning
+    // Outside a turn, the caller is either the function after a foreign await, or the code of a running step.
     if (this.runningAttempts === 0) return this.#isRunning && this.#onResumedOutsideTurn()
     const message = `flow.${method}() was called inside a step, or after awaiting something that is not a flow call; call it from the workflow function, and do other asynchronous work inside flow.step()`
     const error = new InvalidArgumentError(message)
@@ -239,6 +246,7 @@ export class Replay {
   /** Registers a flow call. @throws the arguments are invalid, or the run has reached `callsMax`. */
   call(kind: CallKind, name: string, buildPlan: (key: string) => CallPlan): Promise<unknown> {
     const last = this.calls.get(this.matcher.lastKey(kind, name) ?? '')
+    // Concurrent calls of one name would be numbered by timing, so they are refused, unless the earlier one has lost a race.
     const mayOverlap = kind === 'exclusive' || last?.plan.hasHandle
     if (last?.state === 'pending' && !mayOverlap && !this.subscribers.supersede(last)) {
       throw new InvalidArgumentError(

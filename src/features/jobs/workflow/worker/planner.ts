@@ -1,6 +1,9 @@
 /**
  * Decides what to do about each call of the workflow function: start it, wait, cancel it, or park the run. A call is examined when
  * something about it has changed, so the cost of a step does not grow with the length of the run.
+ *
+ * The segment puts such calls into `todo`, and calls `plan` after each change. `plan` never waits for a call's end. It adds entries to
+ * the journal, hands work to `Activities`, and reports through `parking`, `isPausedByDrain` and `isYielding` why it has left work undone.
  */
 import { CancelledError } from '../../../../core/errors/errors.ts'
 import type { JobError } from '../../core/types.ts'
@@ -95,12 +98,14 @@ export class Planner {
   /** After a crash, any step that the function has called and that has no end may have been running. */
   recordInterruptions(nowMs: number): void {
     const { calls, history, matcher } = this.#execution.replay
+    // Once compensations or the cleanup have begun, none of the function's own steps was running.
     if ((history.hasCompensations || history.hasCleanup) && !matcher.isCleanup) return
     for (const call of calls.values()) {
       const { key, plan } = call
       const record = this.#recordOf(call)
       if (call.kind !== 'step' || record?.end !== undefined || this.#activities.busy.has(call))
         continue
+      // A step in its backoff was not running, and a pivot never starts before its entry is stored.
       if ((record?.dueAtMs ?? 0) > nowMs || (plan.isPivot && record === undefined)) continue
       const undo = plan.compensate === undefined ? {} : { undo: true as const }
       this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruptionError, ...undo })
@@ -117,10 +122,13 @@ export class Planner {
     const { claim } = this.#context
     if (keys.isInUse) for (const call of keys.takeAdmitted()) this.todo.add(call)
     const isForward = replay.end === undefined && replay.stop === undefined
+    // A fork shortens its new timers by its lag behind the original, which is measured on the stored journal. See `timer-lag.ts`.
     if (isForward && lag && [...this.todo].some((call) => lag.isNewTimer(call))) {
       if (this.#journal.hasUnstored) return
       await lag.catchUp(this.#context)
     }
+
+    // Sort the changed calls by what they need.
     const toStart: Call[] = []
     const children: Call[] = []
     const evaluate = (call: Call): void => {
@@ -137,6 +145,8 @@ export class Planner {
     const changed = [...this.todo]
     this.todo.clear()
     for (const call of changed) evaluate(call)
+
+    // End due timers, and deliver a message. A step whose backoff is over is evaluated again.
     const probing = waits.findLost(nowMs)
     if (probing !== undefined) await probing
     const isIdle = toStart.length === 0 && this.#activities.busy.size === 0
@@ -147,6 +157,8 @@ export class Planner {
     this.isYielding = hasMessage && isSliceOver
     this.isPausedByDrain ||= hasMessage && claim.isDraining
     for (const call of steps) evaluate(call)
+
+    // Attend to the children that exist, and then start the new work.
     if (children.length > 0) this.#reconcileChildren(children)
     if (this.#begins.size > 0 && isForward) this.#completeBegins(nowMs)
     if (replay.revision > 0) this.#deferSignals(toStart)
@@ -176,6 +188,7 @@ export class Planner {
     return this.#execution.replay.history.records.get(call.key)
   }
 
+  /** Aborts the step, sets the timer of its backoff, parks the run after too many crashes, or adds the step to `toStart`. */
   #evaluateStep(call: Call, nowMs: number, toStart: Call[]): void {
     const { waits } = this.#execution
     const { busy } = this.#activities
@@ -212,6 +225,12 @@ export class Planner {
     return end === undefined || call.plan.child?.isDetached === true
   }
 
+  /**
+   * Handles the children that the journal names and that have not ended:
+   * - After a crash, one that this execution sees for the first time may never have been added, so that is verified.
+   * - One that the function has aborted, or that is attached to a run which is over, is cancelled.
+   * - One that a repair has reattached is resumed.
+   */
   #reconcileChildren(calls: readonly Call[]): void {
     const { replay, children, cancelledChildren } = this.#execution
     const { end, stop } = replay
@@ -282,6 +301,7 @@ export class Planner {
     const isWriting = journal.hasUnstored
     for (const call of calls) this.#recordStart(call, nowMs, isWriting)
     if (journal.hasUnstored) await journal.sync()
+    // That write may have shown an operator's command or a cancel, or the lease may have been lost meanwhile.
     if (history.revision !== replay.revision || !this.#context.claim.isHeld()) return
     const begun: Call[] = []
     for (const call of calls) {

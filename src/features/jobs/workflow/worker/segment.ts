@@ -49,6 +49,7 @@ export class Segment {
   #planner: Planner
   #compensations: Compensations | undefined
   #blockedStep: Error | undefined
+  /** `#onEnd` and `#onStop` act once. A *stop* is a stored cancel or failure, and the *end* is that of the function. */
   #hasSeenEnd = false
   #hasSeenStop = false
   #hasTimedOut = false
@@ -147,16 +148,21 @@ export class Segment {
     }
   }
 
+  /** One round of the steps at the top of this file. @returns `undefined` if something has changed, so that another is needed. */
   async #advance(): Promise<Exit | undefined> {
     const context = this.#context
     const history = this.#history
     const journal = this.#journal
     const activities = this.#activities
     const { claim, node } = context
+
+    // 1. Store results. An operator's command among the new entries makes the replay in memory useless.
     const finished = await activities.collect()
     if (history.revision !== this.#execution.replay.revision) await this.#restart()
     const refusal = history.uncheckedSkip && (await checkSkip(context, history))
     if (refusal !== undefined) return { kind: 'park', parking: refusal }
+
+    // 2. Deliver them.
     const { replay, waits, keys } = this.#execution
     const planner = this.#planner
     await replay.catchUp()
@@ -166,6 +172,8 @@ export class Segment {
     for (const call of finished) planner.todo.add(call)
     for (const call of replay.changedCalls.splice(0)) planner.todo.add(call)
     if (findUnrepairedKeys(replay) !== undefined && (await this.#followUp())) return undefined
+
+    // 3. Compare. The function's values, tags and stream values are stored only if the run goes on with this code.
     const difference = replay.findDifference()
     const isParking = difference !== undefined && (await mustPark(context, replay, difference))
     const nowMs = Math.floor(node.runtime.clock.wallMs())
@@ -185,6 +193,8 @@ export class Segment {
       context.wasInterrupted = false
       return undefined
     }
+
+    // 4. Start work.
     if (!isParking) {
       if (this.#failIfTimedOut(nowMs)) return undefined
       this.#onEnd()
@@ -193,6 +203,8 @@ export class Segment {
       await planner.plan(nowMs, () => this.#unpark(nowMs))
       this.#failIfFinal(nowMs)
     }
+
+    // 5. Wait or exit, but only on a history that the function has seen in full.
     if (!journal.isCurrent || history.length !== length || claim.stopReason !== undefined)
       return undefined
     if (activities.busy.size > 0) {
@@ -264,6 +276,7 @@ export class Segment {
     node.observer.event('workflowUnparked', about)
   }
 
+  /** A cancel or failure has been stored: nothing more starts, and the status becomes `compensating`. */
   #onStop(): void {
     const { stop } = this.#execution.replay
     if (stop === undefined || this.#hasSeenStop) return
@@ -278,6 +291,7 @@ export class Segment {
       this.#activities.abortAll(new CancelledError('the run was cancelled'))
   }
 
+  /** The function has returned or thrown. A result that cannot be encoded counts as a failure. */
   #onEnd(): void {
     const { client, about } = this.#context
     const { end, stop } = this.#execution.replay
@@ -336,6 +350,7 @@ export class Segment {
     this.#journal.status = 'compensating'
   }
 
+  /** After a repair, a difference may be resolved by replacing records (see `reused-names.ts`). The run then replays instead. */
   #parkAt(difference: Difference, atMs: number): Exit | undefined {
     const replaced = this.#execution.reusedNames?.replaced ?? []
     if (replaced.length > 0 || difference.replacesOnRetry) this.#storeEffects()
@@ -385,6 +400,7 @@ export class Segment {
     return this.#compensations.next(nowMs, () => this.#unpark(nowMs))
   }
 
+  /** Runs the compensations of a stopped run, and then the `onCancel` handlers of a cancelled one. @param error absent for a cancel. */
   #compensate(error: JobError | undefined, nowMs: number): Exit | undefined | Promise<undefined> {
     const { client, about } = this.#context
     const { replay } = this.#execution

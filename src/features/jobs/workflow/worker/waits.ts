@@ -1,6 +1,10 @@
 /**
  * The timers and waits of one execution. A wait ends by an entry that names its signal or request, so a replay repeats the choice,
  * whatever the clock says then.
+ *
+ * The planner registers calls with `evaluate`, and then calls `findLost` and `settle`. A wait with a timeout is in both `#timers` and
+ * `#messageWaits`, and ends by whichever came first: a message that was sent in time wins even if the worker sees it late. A wait
+ * that has lost a race gets no message, which `LostWaits` decides.
  */
 import type { LostWaits } from '../races/lost-waits.ts'
 import type { Call } from '../replay/call.ts'
@@ -84,6 +88,7 @@ export class Waits {
     if (call.state === 'aborted') {
       this.remove(call)
       if (record?.end !== undefined && record.signalAt === undefined) return
+      // If it had consumed a message, the entry `cancelled` makes that message unread again.
       this.#isReleasingMessage ||= record?.signalAt !== undefined
       journal.add({ type: 'ended', key, status: 'cancelled', atMs: nowMs })
       return
@@ -91,6 +96,7 @@ export class Waits {
     if (record?.end !== undefined) return
     let dueAtMs = record?.dueAtMs
     const needsTimer = dueAtMs === undefined && plan.durationMs !== undefined
+    // The due time is stored once, and again only if a repair has reopened the call.
     if (record === undefined || (record.retries > 0 && needsTimer)) {
       dueAtMs =
         plan.durationMs === undefined ? undefined : nowMs + Math.ceil(plan.durationMs) - excessMs
@@ -167,6 +173,7 @@ export class Waits {
     })
   }
 
+  /** The wait whose message is oldest. An overdue wait goes before all others, so its rank is negative. */
   #nextMatch(): Match | undefined {
     let next: Match | undefined
     let lowestRank = Number.POSITIVE_INFINITY
@@ -184,6 +191,7 @@ export class Waits {
   #consume(match: Match, journal: Journal, atMs: number): void {
     const lost = this.#lost.isBehindLoser(match.call) && { lost: true as const }
     const entry = { ...toConsumingEntry(match, atMs), ...lost }
+    // With `seen`, the entry is void if another call ends first. The wait stays registered, and is then examined again.
     if (this.#lost.mayChange) {
       journal.add({ ...entry, seen: this.#history.length })
       return
@@ -220,6 +228,7 @@ export class Waits {
     }
     const timer = this.#timers.get(call)
     if (oldest === undefined || timer === undefined || !isAfter(oldest, timer)) return oldest
+    // A message that was stored before the wait began is in time, whatever its sender's clock says.
     const startedAt = this.#history.records.get(call.key)?.firstAt ?? Number.POSITIVE_INFINITY
     return oldest.at < startedAt ? oldest : undefined
   }
