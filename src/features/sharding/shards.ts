@@ -281,6 +281,7 @@ export function shards<Tx>(
 function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } {
   const { node, name } = set
   const { dialect } = ([...set.shards.values()][0] as Shard).database
+  // Before the start the kinds of the key are unknown, so `shard(key)` checks a key as text, which accepts every kind.
   const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
   const { verbs: resharding } = node.part('resharding', name, {}, () => createReshardingPart(set))
   const subject = `the shards "${name}"`
@@ -362,6 +363,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
 
   publishShards(set, open, resharding, signal)
   publishFindings(set, methods, signal)
+  // For features that keep their own tables in each shard, and so must know which database has the key.
   shardAccess.set(methods, {
     databases: [...set.shards.values()].map(({ database }) => database),
     async transaction(key, work, options) {
@@ -377,6 +379,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
   return { ...running, methods, start: async () => void (await open()) }
 }
 
+/** Marks a database that is only a view of the shards, so that other features can tell it from a real one. */
 function asView<View extends object>(view: View): View {
   shardViews.add(view)
   return view
@@ -395,6 +398,7 @@ function physicalTables(
   if (shards === undefined) return [table]
   const parts = [key].flat()
   const implied = shards.inShardKey?.map((at) => parts[at])
+  // The table key can come from the shard key, from the caller, or from both, which must then agree.
   const [name, other = name] = [implied, tableKey]
     .filter((candidate) => candidate !== undefined)
     .map((candidate) => tableName(shards, opened?.tableKinds.get(table), candidate))

@@ -25,6 +25,7 @@ type Use = <Result>(work: (tx: unknown) => Result | Promise<Result>) => Promise<
 const lockPollMs = 100
 /** Changed row, full disk or table, lock timeout, read-only server, and idle timeout. */
 const transientNumbers = [1020, 1021, 1114, 1205, 1290, 4031]
+/** The database that each error came from. The pool must pass a client's error on unchanged, so the name is kept beside it. */
 const failedDatabases = new WeakMap<object, string>()
 
 export const engineOf = ({ shards }: ShardSet): SqlDialect =>
@@ -88,6 +89,7 @@ export function withSpareConnections(set: ShardSet): ShardSet {
   return { ...set, shards: new Map([...set.shards.values()].map(spare)) }
 }
 
+/** All processes connect and lock in this order, so two migrations cannot deadlock. */
 export const sortedShards = ({ shards }: ShardSet): Shard[] =>
   [...shards.keys()].sort().map((name) => shards.get(name) as Shard)
 
@@ -138,6 +140,15 @@ export function isUnlocked(shard: Shard): Promise<boolean> {
   return holds(shard, `${probe}(${lockName(shard)})`)
 }
 
+/** The SQL calls that try the lock and release it. A lock that ends with its transaction has no release. */
+function lockCalls(shard: Shard, isInTransaction: boolean): { lock: string; unlock?: string } {
+  const key = lockName(shard)
+  if (shard.dialect.name === 'mysql')
+    return { lock: `GET_LOCK(${key}, 0)`, unlock: `RELEASE_LOCK(${key})` }
+  if (isInTransaction) return { lock: `pg_try_advisory_xact_lock(${key})` }
+  return { lock: `pg_try_advisory_lock(${key})`, unlock: `pg_advisory_unlock(${key})` }
+}
+
 /**
  * Polls, because CREATE INDEX CONCURRENTLY would wait for a statement that waits for its lock.
  * @param isInTransaction on Postgres the lock then ends with the transaction, so it also works through PgBouncer.
@@ -150,13 +161,7 @@ export async function lockAll(
 ): Promise<() => Promise<unknown>> {
   const unlocks: (() => Promise<unknown>)[] = []
   for (const shard of shards) {
-    const key = lockName(shard)
-    const [lock, unlock] =
-      shard.dialect.name === 'mysql'
-        ? [`GET_LOCK(${key}, 0)`, `RELEASE_LOCK(${key})`]
-        : isInTransaction
-          ? [`pg_try_advisory_xact_lock(${key})`]
-          : [`pg_try_advisory_lock(${key})`, `pg_advisory_unlock(${key})`]
+    const { lock, unlock } = lockCalls(shard, isInTransaction)
     for (let polls = 1; !(await holds(shard, lock)); polls++) {
       if (polls % 100 === 0)
         node.observer.event('shardMigrationBlocked', { name, database: shard.name })

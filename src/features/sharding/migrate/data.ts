@@ -37,6 +37,7 @@ async function findKinds(shard: Shard, table: string, keys: readonly string[]) {
     .catch((error: unknown) => (error instanceof ConfigurationError ? [] : Promise.reject(error)))
 }
 
+/** A router for the schema inside this migration. There may be no shard map yet, so it makes one that is never stored. */
 async function readRouter(draft: Draft): Promise<Router> {
   const { home, owners, splits, members } = draft
   const set = { ...draft.set, shards: new Map(members.map((shard) => [shard.name, shard])) }
@@ -83,6 +84,7 @@ function statementSender(draft: Draft, { tree }: Statement): Draft['sender'] {
   }
 }
 
+/** Lets the pool's routing run on the migration's connections. Writes go through `sender`, which adds them to the draft. */
 function createAccess(draft: Draft, router: Router, sender: Draft['sender']): ShardAccess {
   const { set, home, holders, owners } = draft
   const owned: Bucket = { state: 'owned', peer: '', moveId: '' }
@@ -147,14 +149,15 @@ function perTableRequests(
   const nodes = descendants(tree)
   const isShared = (call: string) =>
     userFunctions.has(call) || (call === 'nextval' && set.guard !== false)
+  /** Whether the node means the same in one physical table as in the whole table. */
   function isLocal(node: SyntaxNode): boolean {
     if (node === table) return true
     if (node.kind === 'table')
       return set.broadcast.includes(node.name.name) && node.alias?.name !== name
     return node.kind === 'call' ? !isShared(node.name) : node.kind !== 'variable'
   }
-  if (!shardKey || assigned.some((column) => keys.includes(column)) || !nodes.every(isLocal))
-    return undefined
+  const movesRows = assigned.some((column) => keys.includes(column))
+  if (!shardKey || movesRows || !nodes.every(isLocal)) return undefined
   const qualifiers = nodes.flatMap((node) =>
     'path' in node ? (node.path.at(node.kind === 'star' ? -1 : -2) ?? []) : [],
   )
@@ -192,6 +195,7 @@ export async function executeData(
   const { userFunctions } = await access.read('all', catalogOf(draft.router).get)
   const requests = perTableRequests(draft, statement, request, userFunctions)
   if (requests === undefined) {
+    // Routing needs the key columns, so this throws if they are missing or have another kind.
     for (const [table, keys] of set.logicalTables)
       if (named.includes(table))
         await home.read(
@@ -216,7 +220,8 @@ function protectCopies(
   const nodes = descendants(tree)
   const targets = nodes.flatMap((node) => ('returning' in node ? node.table.name.name : []))
   const isBroadcast = targets.every((table) => set.broadcast.includes(table))
-  if (isBroadcast || set.guard === false || !map?.tables.some(([, keys]) => keys.length === 0))
-    return execute()
+  // In the shard map, a broadcast table is one without key columns.
+  const hasCopies = map?.tables.some(([, keys]) => keys.length === 0)
+  if (isBroadcast || set.guard === false || !hasCopies) return execute()
   return withGuard(members, [guardSetting(home.dialect, 'keys', readOnlyCopies(set))], execute)
 }

@@ -56,6 +56,10 @@ function* lockVersion(
   return version
 }
 
+/**
+ * Runs the work in one transaction of each database, one after another. It first notes each database's version of the buckets,
+ * and each transaction fails if that has changed. Otherwise a moving row could meet the work twice, or never.
+ */
 async function inEachDatabase<Result>(
   set: ShardSet,
   work: (tx: unknown, shard: Shard) => Result | Promise<Result>,
@@ -74,6 +78,7 @@ async function inEachDatabase<Result>(
   for (const [shard, version] of versions) {
     const checked = (tx: unknown) => {
       const locked = runSteps(shard.dialect, tx, lockVersion(set, shard, version))
+      // SQLite's transactions are synchronous.
       return locked instanceof Promise ? locked.then(() => work(tx, shard)) : work(tx, shard)
     }
     results[shard.name] = await shard.database

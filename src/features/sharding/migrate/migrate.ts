@@ -1,6 +1,15 @@
 /**
  * Runs a text of SQL as a series of changes. A change is one transaction in each database, or one statement that cannot run in a
  * transaction. The journal has each change before it takes effect anywhere, so any process can complete it.
+ *
+ * 1. `splitIntoParts` divides the text. Each part becomes one change.
+ * 2. `whenUpToDate` takes the locks of all databases, and first completes any change that was interrupted.
+ * 3. `applyPart` runs the part's statements in a draft, which collects their physical statements for the journal.
+ *
+ * The locks are released between parts, so several processes can run the same text at once. The journal counts the applied
+ * parts under the text's key, and each process reads that count under the locks and skips what another has done.
+ *
+ * "The history" means the migrations that build empty databases, before their first start: see `history/state.ts`.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -115,6 +124,7 @@ const isSavepointOrRollback = ({ tree }: ParsedStatement): boolean =>
 const findRefusal = (parts: readonly Part[]): unknown =>
   parts.flatMap(({ statements }) => statements).find(({ refusal }) => refusal)?.refusal
 
+/** Consecutive statements share a transaction, up to a COMMIT or to DDL that cannot run in one. */
 async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
   const parts: Part[] = []
   let open: Part | undefined
@@ -182,6 +192,7 @@ async function skipPart(
     if (parsed?.tree.kind === 'setting') for (const shard of shards) await ask(shard, parsed.text)
 }
 
+/** How many parts of this text are applied. An interrupted part does not count, although some databases may have it. */
 async function countApplied({ unfinished, members }: JournalState, key: string): Promise<number> {
   if (unfinished?.file?.key === key) return unfinished.file.parts - 1
   const counts = await Promise.all(members.map((shard) => readRecord(shard, `file ${key}`)))
@@ -209,6 +220,7 @@ export async function whenUpToDate<Result>(
   }
 }
 
+/** Records the interrupted change as an empty one. The text's count goes back, so that its part can run again. */
 async function discard({ unfinished, members }: JournalState): Promise<void> {
   if (unfinished === undefined) return
   const file = unfinished.file && { ...unfinished.file, parts: unfinished.file.parts - 1 }
@@ -237,11 +249,13 @@ async function applyParts(
     applied: await countApplied(state, key),
     isSettled: !state.missing && !state.unfinished,
   }))
-  if (id !== undefined && isSettled && applied > 0 && applied >= parts.length) return false
+  const isComplete = isSettled && applied > 0 && applied >= parts.length
+  if (id !== undefined && isComplete) return false
   // A text without an id can run again. Its count keeps growing, so that concurrent callers agree on what is done.
   const first = id !== undefined ? 0 : applied - (applied % parts.length)
   const refusal = findRefusal(id === undefined ? parts : parts.slice(applied))
   if (refusal && !(await isBuilding(set, true))) throw refusal
+  // Even an empty text completes an interrupted migration, and checks the options against the shard map.
   if (parts.length === 0)
     await whenUpToDate(set, shards, { isAtomic: true }, (state) => openDraft(set, state))
   for (const [at, part] of parts.entries()) {
@@ -262,8 +276,9 @@ async function applyParts(
     await forgetPending(shards, change)
     // On MySQL the triggers that record broadcast tables name their columns, and the next part needs them.
     const tokens = part.isAtomic ? [] : (part.statements[0]?.source.tokens ?? [])
-    if (at < parts.length - 1 && tokens.some(({ value }) => set.broadcast.includes(value)))
-      await refreshGuard(set)
+    const namesBroadcastTable = tokens.some(({ value }) => set.broadcast.includes(value))
+    const isLast = at === parts.length - 1
+    if (namesBroadcastTable && !isLast) await refreshGuard(set)
   }
   return true
 }

@@ -1,6 +1,13 @@
 /**
  * Migrations through the pool. At its first DDL for shards, a transaction on Postgres takes the locks of all databases and
- * becomes one change of the journal, so the runner's ROLLBACK undoes it everywhere.
+ * becomes one change of the journal, so the runner's ROLLBACK undoes it everywhere. The runner is an ORM's migration tool.
+ *
+ * `applyDdl` sends a statement one of three ways:
+ *
+ * - DDL for unsharded tables alone goes to the default database, without locks or journal.
+ * - DDL that can run in a transaction joins that transaction's draft. Later queries and writes join it too, and the runner's
+ *   COMMIT calls `commitDraft`.
+ * - Other DDL, which on MySQL is all, is a migration of its own, on other connections.
  */
 
 import { StoreBusyError } from '../../../core/errors/errors.ts'
@@ -51,6 +58,7 @@ const connected = (local: LocalTransaction) =>
 const invalidateCatalog = ({ open }: PoolContext) =>
   open.current && catalogOf(open.current).invalidate()
 
+/** Joins every database to the transaction, and takes their migration locks in the order of their names. */
 async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
   const { context, progress, session } = transaction
   const { set } = context
@@ -61,6 +69,7 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
     transaction.characteristics = { ...transaction.characteristics, isolation: 'read committed' }
   const usedBefore = new Set(transaction.locals.values())
   const hasOwnLevel = transaction.characteristics.isolation?.toLowerCase() !== 'read committed'
+  // These take the same locks on other connections, so they must come before this transaction has any.
   await ensureJournal(set)
   await recover(set, await peekJournal(set), session.signal)
   await settleHistory(set, session.signal)
@@ -86,6 +95,13 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
   return draft
 }
 
+async function commitLocal(local: LocalTransaction): Promise<void> {
+  await local.commit().catch((error: Error) => {
+    throw error === local.failure ? unknownCommitError(local.shard.name, error.cause) : error
+  })
+  await local.release()
+}
+
 /** The journal lacks the writes before the draft, so their database decides. Several such databases need two phases. */
 async function commitDraft(
   transaction: PoolTransaction,
@@ -93,29 +109,28 @@ async function commitDraft(
   inTwoPhases: () => Promise<void>,
 ): Promise<void> {
   const { context, progress, locals } = transaction
-  const [writer, another] = progress.writers
+  const [writer, secondWriter] = progress.writers
   const home = draft.members.find(({ name }) => name === writer?.shard.name) ?? draft.home
   const change = await prepareCommit({ ...draft, home })
   context.journalCheck = undefined
   const isHome = ({ shard }: LocalTransaction) => Number(shard.name === home.name)
   const ordered = [...locals.values()].sort((one, other) => isHome(other) - isHome(one))
   for (const local of ordered) progress.writers.add(local)
-  const commits = ordered.map(
-    (local) => () =>
-      local.commit().then(
-        () => local.release(),
-        (error: Error) =>
-          Promise.reject(
-            error === local.failure ? unknownCommitError(local.shard.name, error.cause) : error,
-          ),
-      ),
-  )
-  await (another ? inTwoPhases() : commitInOrder(commits)).finally(() => invalidateCatalog(context))
+  const committing = secondWriter
+    ? inTwoPhases()
+    : commitInOrder(ordered.map((local) => () => commitLocal(local)))
+  await committing.finally(() => invalidateCatalog(context))
   await forgetPending(sortedShards(withSpareConnections(context.set)), change)
   await refreshGuard(context.set)
   await reportNewFindings(context.set)
 }
 
+/**
+ * Runs one statement in the transaction's draft, and begins the draft if there is none.
+ *
+ * A savepoint restores `progress.migration`, but the draft inside it is one mutable object. So `progress.migration` records
+ * how many of the draft's steps are valid, and both the next statement and the commit drop the steps beyond that count.
+ */
 function inDraft<Result>(
   session: SessionState,
   work: (draft: Draft) => Promise<Result>,
@@ -128,8 +143,10 @@ function inDraft<Result>(
       commandCount = 0,
     } = progress.migration ?? { draft: await beginDraft(transaction) }
     // A rollback to a savepoint has restored an earlier count.
-    if (stepCount !== undefined && draft.steps.splice(stepCount).length > 0)
+    if (stepCount !== undefined && draft.steps.length > stepCount) {
+      draft.steps.length = stepCount
       draft.router = undefined
+    }
     draft.settings = journalSettings(progress.settings)
     for (const text of progress.commands.slice(commandCount))
       for (const { name } of draft.members) draft.steps.push({ text, only: name })
@@ -191,21 +208,19 @@ export async function executeInHistory(
   const { tree } = statement
   if (tree.kind === 'transaction' || tree.kind === 'setting' || statement.text === postgresProbe)
     return undefined
-  if (('keyword' in tree && !isDataVerb(set, tree.keyword)) || isAboutSession(statement))
-    return undefined
+  const isOtherCommand = 'keyword' in tree && !isDataVerb(set, tree.keyword)
+  if (isOtherCommand || isAboutSession(statement)) return undefined
   const draft = transaction?.progress.migration?.draft
-  if (draft ? !openHistory(draft) : !(await isInHistory(context))) return undefined
-  const nodes = descendants(tree)
+  const isHistory = draft ? openHistory(draft) !== undefined : await isInHistory(context)
+  if (!isHistory) return undefined
   const isOwn = !wordsIn(statement.text).some(
     (word) => isShared(set, word.toLowerCase()) || isShared(set, word),
   )
   // The runner's own tables need no lock.
-  if (!draft && isOwn && set.defaultDatabase !== undefined)
-    return sendUnsharded(
-      session,
-      request,
-      tree.kind !== 'select' || nodes.some((node) => 'returning' in node),
-    )
+  if (!draft && isOwn && set.defaultDatabase !== undefined) {
+    const isWrite = tree.kind !== 'select' || descendants(tree).some((node) => 'returning' in node)
+    return sendUnsharded(session, request, isWrite)
+  }
   return inDraft(session, async (draft) => {
     if (openHistory(draft)) return sendToHistory(draft, { ...request, text: statement.text }, tree)
     throw new StoreBusyError('the shards have just been started; try again')

@@ -1,4 +1,16 @@
-/** Finds the databases that lack a change of the journal, and applies it there. */
+/**
+ * Finds the databases that lack a change of the journal, and applies it there. `journal.ts` describes the records.
+ *
+ * A change is recorded as pending in one database before it takes effect anywhere. From then on it is only completed, never
+ * undone, so any process that finds it can continue it:
+ *
+ * - An atomic change is one transaction in each database. The database with the pending record commits first, and that
+ *   commit decides. The others repeat the recorded steps if their commit was lost.
+ * - Any other change is DDL that commits by itself. Before each step, a database records a fingerprint of its schema. After a
+ *   crash, another fingerprint means that the step has taken effect.
+ *
+ * All of this runs under the migration locks of all databases, except `peekJournal` and `warnIfUnfinished`, which only read.
+ */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
@@ -39,7 +51,9 @@ import { dropInvalidIndex, existingTables, fingerprint } from './schema.ts'
 import { withStepSettings } from './settings.ts'
 
 export interface JournalState<Member extends Shard = ConnectedShard> {
+  /** The number of the newest change that any database has. */
   readonly position: number
+  /** Whether no database has a sharded or broadcast table. */
   readonly isEmpty: boolean
   readonly history: History | undefined
   /** The default database first, or that of the history. Without the empty ones whose tables the journal cannot create. */
@@ -59,6 +73,7 @@ export async function readJournal<Member extends Shard>(
     shards.map(async (shard) => (await existingTables(set, shard)).length > 0),
   )
   const position = Math.max(...heads.map((head) => head?.position ?? 0))
+  // An interrupted change is complete either in no database yet, or in only some.
   const pending =
     (await findRecord(shards, `pending ${position + 1}`)) ??
     (await findRecord(shards, `pending ${position}`))
@@ -66,7 +81,9 @@ export async function readJournal<Member extends Shard>(
   /** For a database without a journal. `undefined` if it is empty, and the journal cannot create its tables. */
   async function impliedPosition({ name }: Shard, hasOwnTables: boolean | undefined) {
     if (pending?.databases.includes(name)) return pending.position - 1
+    // Tables that were created by other means are taken to be current.
     if (hasOwnTables) return position
+    // A new database can repeat the whole log, if that began with empty databases.
     const first = await findRecord(shards, 'log 1')
     if (first?.isFromEmpty) return 0
     return isEmpty || name === set.defaultDatabase ? position : undefined
@@ -117,9 +134,11 @@ export function reportProgress(
   })
 }
 
+/** Whether the server has answered with an error, so the statement is known to have had no effect. */
 export const wasRejected = (error: unknown): boolean =>
   !isHoldfastError(error) && !isConnectionLost(error)
 
+/** Ignores the refusal of an optional step outside the history's home. On Postgres, a savepoint keeps the transaction usable. */
 export async function sendStep(
   shard: ConnectedShard,
   { text, values = [], isOptional }: Step,
@@ -155,6 +174,7 @@ export async function applyChange(
     }
     await withStepSettings(shard, step, () => sendStep(shard, step, change)).catch(
       async (error: unknown) => {
+        // Without the fingerprint, a manual repair of the schema is not mistaken for the effect of this step.
         if (!change.isAtomic && wasRejected(error)) await writeRecord(shard, 'head', head)
         throw error
       },
@@ -244,6 +264,7 @@ export async function ensureJournal(set: ShardSet): Promise<void> {
 /** Takes no lock. Returns `undefined` if no database has a journal. */
 export async function peekJournal(set: ShardSet): Promise<JournalState<Shard> | undefined> {
   const shards = sortedShards(withSpareConnections(set))
+  // A database without Holdfast's tables has no journal.
   const withoutTable = (error: unknown) =>
     outcomeOf(error) === 'invalid' ? undefined : Promise.reject(error)
   const heads = await Promise.all(
@@ -283,6 +304,7 @@ export async function warnIfUnfinished(set: ShardSet): Promise<void> {
   }
 }
 
+/** Completes the missing changes that `peekJournal` has found, on connections of its own. */
 export async function recover(
   set: ShardSet,
   state: JournalState<Shard> | undefined,

@@ -1,4 +1,9 @@
-/** Applies one statement of DDL as part of a change. */
+/**
+ * Applies one statement of DDL as part of a change, after expanding it to steps for the physical tables.
+ *
+ * DDL in a transaction is checked after it has run, because a refusal rolls it back. DDL that commits by itself is checked
+ * first, on an empty copy of its table, and is in the journal before its first step.
+ */
 
 import type { Shard } from '../database/shard.ts'
 import { rangeMin, readUniqueness, rivalCounters } from '../guard/uniqueness.ts'
@@ -62,8 +67,8 @@ export async function expand(
 async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
   const { set, home } = draft
   const history = openHistory(draft)
-  const unchanged = history && (await planInHistory(draft, history, ddl))
-  if (unchanged) return unchanged
+  const historySteps = history && (await planInHistory(draft, history, ddl))
+  if (historySteps) return historySteps
   const sql = new TokenCursor(ddl, engineOf(set))
   const expanded = await expand(set, home, ddl)
   // ORMs send these two at each start, and no table depends on them yet.
@@ -139,7 +144,9 @@ export async function applyStepByStep(
     const change = await recordPending(draft, false, file)
     await applyChange(set, home, change).catch(async (error: unknown) => {
       const head = wasRejected(error) ? await readRecord(home, 'head') : undefined
-      if (head?.step !== 0 || head.before !== undefined) throw error
+      // `applyChange` removes the fingerprint of a step that the server has rejected.
+      const wasFirstStepRejected = head?.step === 0 && head.before === undefined
+      if (!wasFirstStepRejected) throw error
       await deletePending(home, change.position)
       await dropInvalidIndex(home, steps[0] as Step)
       isUndone = true

@@ -1,4 +1,13 @@
-/** Compares a sharded table before and after a statement, and refuses what is new and would give wrong data. */
+/**
+ * Compares a sharded table before and after a statement, and refuses what is new and would give wrong data:
+ *
+ * - a key column that is dropped, renamed, generated, or of a type that would place its rows elsewhere;
+ * - a counter column, which each shard would fill with the same numbers;
+ * - a unique index without the shard key, if rows in different shards already have the same value;
+ * - an exclusion constraint without the shard key.
+ *
+ * It reads the catalog and not the statement, so it holds for every way to write such a change.
+ */
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import { readKeyKinds } from '../../database/catalog.ts'
 import { type KeyKind, typeOfKind } from '../../map/shard-key.ts'
@@ -37,6 +46,7 @@ function previousOf(
 ): ShapeColumn | undefined {
   const inPlace = before.columns.find(({ position }) => position === column.position)
   if (engineOf(set) === 'postgres') return inPlace
+  // On MySQL positions shift. The column in the same place is this one only if its name has vanished without a DROP.
   const isRenamed = !dropsColumn(ddl) && !after.columns.some(({ name }) => name === inPlace?.name)
   return (
     before.columns.find(({ name }) => name === column.name) ?? (isRenamed ? inPlace : undefined)
@@ -60,6 +70,7 @@ function columnsIn({ columns }: TableShape, text: string): ShapeColumn[] {
   return used.length === 0 ? [] : [...used, ...columnsIn(others, expressions)]
 }
 
+/** A text that is equal for two indexes that enforce the same rule. */
 const sqlOf = ({ parts, condition }: UniqueIndex): string =>
   `${parts.map(({ text, isEquality }) => (isEquality ? text : `${text} &&`))} ${condition}`
 
@@ -140,6 +151,7 @@ async function requireNoDuplicate(
   const { ddl, after, copy } = change
   const plain = after.columns.filter(({ name }) => index.parts.some((one) => one.column === name))
   const isNew = (column: ShapeColumn): boolean => !previousOf(draft, change, column)
+  // Every row has NULL in such a column, and NULLs are never duplicates.
   if (plain.some((column) => column.isNullByDefault && isNew(column))) return
   const unhashable = plain.find(({ isLoose }) => isLoose)
   if (unhashable)
@@ -186,9 +198,11 @@ export async function checkChange(draft: Draft, change: TableChange): Promise<vo
       `Each shard would number its own rows of ${logical}, so the values of ${counter.name} would repeat`,
       'Add a plain column, and fill it with unique ids',
     )
-  for (const index of indexes)
-    if (!keys.every((key) => index.parts.some(({ column }) => column === key)))
-      await requireNoDuplicate(draft, change, index, filled)
+  for (const index of indexes) {
+    // Equal values of an index with all keys are in one physical table, where the server compares them.
+    const hasAllKeys = keys.every((key) => index.parts.some(({ column }) => column === key))
+    if (!hasAllKeys) await requireNoDuplicate(draft, change, index, filled)
+  }
 }
 
 /** For DDL in a transaction. @returns a function that checks all sharded tables, once every database has the statement. */

@@ -34,7 +34,7 @@ function readActions(sql: TokenCursor, indexes: readonly string[]): Span[] {
     .flat()
 }
 
-/** @returns `undefined` if nothing of the statement is left. */
+/** Rewrites the step for the scratch table. @returns `undefined` if nothing of the statement is left. */
 async function statementFor(
   { set }: Draft,
   shard: ConnectedShard,
@@ -111,7 +111,8 @@ export async function checkOnScratch(draft: Draft, ddl: TokenizedStatement): Pro
   const [step] = draft.steps
   const keys = ddl.tokens.slice(0, 5).map(({ key }) => key)
   const isAlter = engineOf(set) === 'mysql' && keys[0] === 'alter' && keys.includes('table')
-  if (!isAlter && !(keys[0] === 'create' && keys.includes('unique'))) return undefined
+  const createsUniqueIndex = keys[0] === 'create' && keys.includes('unique')
+  if (!isAlter && !createsUniqueIndex) return undefined
   if (step?.table === undefined || step.only !== undefined || !set.tables.has(step.table))
     return undefined
   const { table } = step

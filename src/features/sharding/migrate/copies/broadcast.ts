@@ -1,4 +1,11 @@
-/** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
+/**
+ * Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them.
+ *
+ * A write runs in one database, the source, and reaches the others in one of two ways: as row events (`row-events.ts`), or
+ * else as the difference between two snapshots of the tables (`writeWithSnapshot`). Either way the journal gets statements
+ * with literal values. A database that recovers from the journal thus gets the same rows, even if the user's statement
+ * generates ids or times.
+ */
 
 import { outcomeOf } from '../../../../core/errors/errors.ts'
 import { agreedCopy, differentCopiesError } from '../../broadcast/membership.ts'
@@ -97,6 +104,7 @@ async function readFilledTables(
 const hasPrimaryKey = async (shard: ConnectedShard, table: string): Promise<boolean> =>
   (await shard.read(readPrimaryKey(shard, table))).length > 0
 
+/** Learns the writes of the steps from a dry run, and then both sends them and adds them to the draft. */
 async function writeToJournal(
   draft: Draft,
   target: ConnectedShard,
@@ -133,12 +141,9 @@ interface Versions {
 async function readVersions({ holders }: Draft, isLocking: boolean): Promise<Versions> {
   const first = holders[0] as ConnectedShard
   const known = await first.read(readState(first))
+  const sourceFirst = new Set([...holders.filter(({ name }) => name === known?.source), ...holders])
   const states = new Map<ConnectedShard, StoredState | undefined>()
-  for (const shard of new Set([
-    ...holders.filter(({ name }) => name === known?.source),
-    ...holders,
-  ]))
-    states.set(shard, await shard.read(readState(shard, isLocking)))
+  for (const shard of sourceFirst) states.set(shard, await shard.read(readState(shard, isLocking)))
   const versionOf = (shard: ConnectedShard): number => states.get(shard)?.version ?? -1
   const newest = Math.max(...holders.map(versionOf))
   const upToDate = [...states.keys()].filter((shard) => versionOf(shard) === newest)
@@ -198,12 +203,41 @@ export async function writeBroadcast<Result>(
 ): Promise<Result> {
   const versions = await beginWrite(draft)
   const { source, state, upToDate } = versions
-  const next = state && { ...state, version: state.version + 1 }
-  const written =
-    next && upToDate.length === draft.holders.length
-      ? await writeWithEvents(draft, source, next, () => work(source))
-      : undefined
-  return written ? written.result : writeWithSnapshot(draft, versions, work)
+  // Row events apply only to copies that all have the previous version.
+  if (state && upToDate.length === draft.holders.length) {
+    const next = { ...state, version: state.version + 1 }
+    const written = await writeWithEvents(draft, source, next, () => work(source))
+    if (written) return written.result
+  }
+  return writeWithSnapshot(draft, versions, work)
+}
+
+/** The broadcast tables for which the source's rows are the right ones. */
+async function listCopiedTables(
+  { set, holders }: Draft,
+  { source, state }: Versions,
+  altered: readonly string[],
+): Promise<string[]> {
+  const tables: string[] = []
+  for (const table of await existingTables(set, source)) {
+    if (!set.broadcast.includes(table)) continue
+    // DDL has dropped the primary key. The statement that adds a new one repairs the copies.
+    if (altered.length > 0 && !(await hasPrimaryKey(source, table))) continue
+    // Until a start has adopted a table, its rows may be in another database alone, and a copy would delete them.
+    const isAdopted = state?.tables.includes(table)
+    const isOnlyElsewhere =
+      !isAdopted && !(await hasRows([source], table)) && (await hasRows(holders, table))
+    if (!isOnlyElsewhere) tables.push(table)
+  }
+  return tables
+}
+
+/** Replaces the source's steps from `firstStep` on with those of another database. */
+function replaceSourceSteps(draft: Draft, firstStep: number, source: string, model: string): void {
+  for (const step of draft.steps.splice(firstStep)) {
+    if (step.only !== source) draft.steps.push(step)
+    if (step.only === model) draft.steps.push({ ...step, only: source })
+  }
 }
 
 /**
@@ -212,24 +246,13 @@ export async function writeBroadcast<Result>(
  */
 async function writeWithSnapshot<Result>(
   draft: Draft,
-  { source, state, upToDate }: Versions,
+  versions: Versions,
   work: (source: ConnectedShard) => Promise<Result>,
   altered: readonly string[] = [],
 ): Promise<Result> {
   const { set, holders } = draft
-  const tables: string[] = []
-  for (const table of await existingTables(set, source)) {
-    if (!set.broadcast.includes(table)) continue
-    // The statement that gives it a new primary key repairs it.
-    if (altered.length > 0 && !(await hasPrimaryKey(source, table))) continue
-    // Until a table is adopted, its rows may be in another database alone.
-    if (
-      state?.tables.includes(table) ||
-      (await hasRows([source], table)) ||
-      !(await hasRows(holders, table))
-    )
-      tables.push(table)
-  }
+  const { source, state, upToDate } = versions
+  const tables = await listCopiedTables(draft, versions, altered)
   const before = await readFilledTables(draft, source, tables)
   const firstStep = draft.steps.length
   const insertedBefore = draft.lastInsertedIn
@@ -246,6 +269,7 @@ async function writeWithSnapshot<Result>(
       yield* requireKeptKeys(set, shard, yield* readReferences(shard, set.broadcast), changes)
   }
   await inUtc(source, () => source.read(requireShardKeys(source)))
+  /** The targets whose rows differed from the source's before the write. */
   const differing = new Set<ConnectedShard>()
   function* write(target: ConnectedShard): Steps<void> {
     yield* writeCopies(target, copies, function* (present, wanted) {
@@ -253,13 +277,17 @@ async function writeWithSnapshot<Result>(
       const expected = before.find((copy) => copy.table === table)
       const differs = expected ? !hasSameRows(present, expected) : present.rows.size > 0
       if (differs) differing.add(target)
-      const isLevel = upToDate.includes(target)
-      const written = [...comparison.written, ...(isLevel ? [] : (state?.written ?? []))]
+      // A target that is a version behind also lacks the writes of the last broadcast.
+      const isUpToDate = upToDate.includes(target)
+      const missed = isUpToDate ? [] : (state?.written ?? [])
+      const written = [...comparison.written, ...missed]
       const snapshot = { ...comparison, written, state: { source: source.name }, before }
       const rows = yield* requireSafeCopy(set, target, snapshot, present, wanted)
       const hasStrays = [...present.rows.keys()].some((id) => !wanted.rows.has(id))
-      if (isLevel && differs && present.rows.size > 0 && (hasStrays || !altered.includes(table)))
-        reportDrift(set, target, table, source.name)
+      // A difference is expected in an old or empty copy, and in the values that DDL has computed in each database.
+      const isComputedByDdl = altered.includes(table) && !hasStrays
+      const isExpected = !isUpToDate || present.rows.size === 0 || isComputedByDdl
+      if (differs && !isExpected) reportDrift(set, target, table, source.name)
       return rows
     })
     yield* requireShardKeys(target)
@@ -268,16 +296,15 @@ async function writeWithSnapshot<Result>(
   for (const target of targets) await writeToJournal(draft, target, write(target))
   // If the source repeated the statement, it could generate other ids. So it gets the writes of a database that had the same rows.
   const equal = targets.find((target) => !differing.has(target))
-  // Those writes generate no id.
-  if (equal && source !== draft.home && draft.lastInsertedIn !== insertedBefore)
-    draft.lastInsertedIn = new Set()
-  for (const step of equal ? draft.steps.splice(firstStep) : []) {
-    if (step.only !== source.name) draft.steps.push(step)
-    if (step.only === equal?.name) draft.steps.push({ ...step, only: source.name })
-  }
+  if (equal === undefined) return result
+  replaceSourceSteps(draft, firstStep, source.name, equal.name)
+  // Those writes generate no id, so after a recovery no database would know the last generated one.
+  const hasInserted = draft.lastInsertedIn !== insertedBefore
+  if (hasInserted && source !== draft.home) draft.lastInsertedIn = new Set()
   return result
 }
 
+/** Makes all copies equal to the source's, by a write that changes nothing there. */
 export const repairCopies = async (draft: Draft, altered?: readonly string[]): Promise<void> =>
   writeWithSnapshot(draft, await beginWrite(draft), async () => {}, altered)
 
@@ -310,8 +337,8 @@ export async function completeCopies(draft: Draft): Promise<void> {
   if (draft.hasComparedNewTables) return
   const partial = await compareNewTables(draft)
   draft.hasComparedNewTables = partial.length === 0
-  for (const target of partial.length > 0 ? holders : [])
-    await writeToJournal(draft, target, writeCopies(target, partial))
+  if (partial.length === 0) return
+  for (const target of holders) await writeToJournal(draft, target, writeCopies(target, partial))
 }
 
 /**

@@ -1,6 +1,9 @@
 /**
  * Gives the copies the row events of a migration's write to broadcast tables, so each database cascades and runs triggers as the
  * source has. The journal gets the statements of that replay, and the log keeps no event.
+ *
+ * The write and its replays run inside a savepoint in every database. If the events cannot be used, or a copy has other old
+ * rows than the source, all of it is rolled back, and the caller runs the write again and copies the tables whole.
  */
 import type { Action } from '../../broadcast/recording/events.ts'
 import { type Recorder, readRecorder } from '../../broadcast/recording/recorder.ts'
@@ -34,7 +37,7 @@ export async function withGuard<Result>(
   return result
 }
 
-/** Returns that of the source, if every database records these tables with the same columns. */
+/** Returns the source's recorder, if every database records these tables with the same columns. */
 async function findRecorder(
   { set, holders, settings }: Draft,
   source: ConnectedShard,
@@ -106,11 +109,13 @@ async function replayAll(
   // On MySQL the replay sets all that it depends on.
   const settings = source.dialect.name === 'mysql' ? undefined : draft.settings
   const steps: Step[] = []
-  for (const target of actions.length > 0 ? targets : []) {
+  if (actions.length === 0) return steps
+  for (const target of targets) {
     const statements = await replay(draft, target, { state, actions, router })
     if (statements === undefined) return undefined
-    // If the source repeated the user's statement, it could generate other ids.
-    for (const only of target === targets[0] ? [target.name, source.name] : [target.name])
+    // If the source repeated the user's statement, it could generate other ids. So it gets the first target's replay.
+    const databases = target === targets[0] ? [target.name, source.name] : [target.name]
+    for (const only of databases)
       for (const { text, values } of statements) steps.push({ text, values, only, settings })
   }
   return steps
@@ -147,6 +152,7 @@ export async function writeWithEvents<Result>(
     recorded: await source.read(readRecorded(open, { isFinal: false })),
   }))
   const replayed = recorded && (await replayAll(draft, open, recorded.actions))
+  // The work has added the user's statement to the draft. The replay takes its place.
   steps.length = firstStep
   for (const step of replayed ?? []) steps.push(step)
   if (replayed) await source.run(deleteEventsOf(source, state.version))

@@ -1,4 +1,10 @@
-/** Expands one statement of logical DDL to statements for physical tables and databases. */
+/**
+ * Expands one statement of logical DDL to statements for physical tables and databases.
+ *
+ * `expandDdl`, at the end, reads the verb and the kind of object. Each other `expand…` function takes the cursor after them.
+ * An object of a sharded or broadcast table goes to all databases, once for each table shard, and an object of another table
+ * goes to the default database. What it does not recognize is refused, never guessed.
+ */
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { isName, keywords, type TokenCursor } from '../../sql/syntax/tokens.ts'
 import type { Identifier } from '../../sql/syntax/tree.ts'
@@ -97,6 +103,7 @@ function findOwner(
   return undefined
 }
 
+/** For an index, sequence or trigger that is named without its table. The catalog says which table owns it. */
 function expandOwned(context: DdlContext, sql: TokenCursor, kind: string): PhysicalDdl[] {
   const path = sql.path()
   if (sql.at(','))
@@ -114,6 +121,7 @@ function expandOwned(context: DdlContext, sql: TokenCursor, kind: string): Physi
     const table = tableAt(context, column.slice(0, -1))
     return new TableStatement(context, sql, table).expand().slice(0, 1)
   }
+  // Every database has the sequences that no table owns. With IF EXISTS, it does no harm if a database lacks the object.
   if (!owner) return asWritten(sql, kind === 'sequence' || isOptional(sql) ? 'all' : 'default')
   const statement = new TableStatement(context, sql, owner)
   for (const name of [path.at(-1), renamed]) if (name) statement.define(name)

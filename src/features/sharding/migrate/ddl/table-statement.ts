@@ -1,4 +1,9 @@
-/** Repeats a statement about one table for each of its physical tables. */
+/**
+ * Repeats a statement about one table for each of its physical tables.
+ *
+ * It does not parse the whole statement. It walks the tokens, notes each name that must differ between the physical tables,
+ * and refuses the clauses that cannot work on shards. `expand` then replaces those names, and leaves all other text as it is.
+ */
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { isName, type Token, type TokenCursor } from '../../sql/syntax/tokens.ts'
 import type { Edit, Identifier, Span } from '../../sql/syntax/tree.ts'
@@ -25,7 +30,7 @@ export class TableStatement {
   readonly #names = new Map<Span, readonly string[]>()
   /** The columns of the definition that is being read. */
   #columns: readonly string[] = []
-  /** Those that are the same for each physical table. */
+  /** The edits that are the same for each physical table. */
   #edits: readonly Edit[] = []
 
   constructor(context: DdlContext, sql: TokenCursor, table: NamedTable) {
@@ -60,6 +65,7 @@ export class TableStatement {
     const sql = this.#sql
     const first = sql.position
     while (!sql.isDone) {
+      // Whether a column, a constraint or an action of ALTER TABLE can begin here.
       const isFirst = sql.position === first || ['(', ','].includes(sql.peek(-1).key)
       if (isFirst && sql.take('like')) this.#readModel()
       else if (sql.take('partition', 'of')) this.#readParent()
@@ -72,7 +78,9 @@ export class TableStatement {
       else if (sql.take('sequence', 'name')) this.define(sql.path().at(-1) as Identifier)
       else if (sql.take('using', 'index') || sql.take('cluster', 'on')) this.refer(sql.name())
       else if (sql.atAny('select', 'table')) this.#readQuery()
-      else if (!(isFirst && sql.tokens[0]?.key === 'alter' && this.#readAction())) {
+      else {
+        const wasAction = isFirst && sql.tokens[0]?.key === 'alter' && this.#readAction()
+        if (wasAction) continue
         if (isFirst || ['add', 'column'].includes(sql.peek(-1).key)) this.#noteColumn()
         this.#readToken()
       }
@@ -119,6 +127,7 @@ export class TableStatement {
       this.#names.set(token, this.#table.physical)
   }
 
+  /** `LIKE model`. All table shards of the model have one shape, so the first stands for them. */
   #readModel(): void {
     const model = readTable(this.#context, this.#sql)
     this.#nameTable({ ...model, physical: model.physical.slice(0, 1) })
@@ -184,7 +193,9 @@ export class TableStatement {
     const [from, to] = [this.#table, parent].map(({ name }) =>
       this.#context.definition.tableShards.get(name),
     )
+    // If the shard key implies the table shard, both rows are in table shards of the same number.
     if (!isSplit(parent) || !from || !to || to.inShardKey) return
+    // Otherwise the foreign key must map each table key of the child to that of the parent.
     const referenced = sql.at('(') ? sql.group(() => sql.name().name) : []
     if (to.keys.every((key, at) => this.#columns[referenced.indexOf(key)] === from.keys[at])) return
     throw unsupportedSql(
@@ -198,12 +209,11 @@ export class TableStatement {
     skipIfExists(sql)
     if (sql.atAny('primary', 'unique', 'foreign', 'check')) return
     const name = sql.name()
-    if (
-      sql.isPostgres
-        ? sql.atAny('primary', 'unique', 'exclude')
-        : sql.atAny('foreign', 'check', 'references')
-    )
-      this.define(name)
+    // These names must be unique in the schema, and not only in their table.
+    const isSchemaWide = sql.isPostgres
+      ? sql.atAny('primary', 'unique', 'exclude')
+      : sql.atAny('foreign', 'check', 'references')
+    if (isSchemaWide) this.define(name)
   }
 
   /** Reads the start of an action of ALTER TABLE that names something existing. */
@@ -213,18 +223,15 @@ export class TableStatement {
     if (!isName(sql.peek(1)) && sql.peek(1).type !== 'reserved') return false
     const action = sql.takeAny('drop', 'rename', 'alter', 'validate', 'change', 'modify')
     if (!action) return false
-    if (
-      sql.take('constraint') ||
-      (!sql.isPostgres && (sql.take('foreign', 'key') || sql.takeAny('check', 'index', 'key')))
-    ) {
+    if (takeConstraintKind(sql)) {
       skipIfExists(sql)
-      if (this.refer(sql.name()) && sql.take('to')) this.define(sql.name())
-    } else if (
-      action === 'rename' &&
-      (sql.takeAny('to', 'as') || !(sql.isPostgres || sql.at('column')))
-    ) {
+      const hasOwnNames = this.refer(sql.name())
+      if (hasOwnNames && sql.take('to')) this.define(sql.name())
+    } else if (action === 'rename' && takeTableRename(sql)) {
       for (const table of [this.#table, readTable(this.#context, sql)]) requireRenamable(table)
-    } else this.#requireKeyKept(action)
+    } else {
+      this.#requireKeyKept(action)
+    }
     return true
   }
 
@@ -248,6 +255,19 @@ export class TableStatement {
     const newName = { alter: key, modify: column, change: sql.peek().value }[action]
     if (newName !== key) throw keyChangeError(name, key, 'it cannot be dropped or renamed')
   }
+}
+
+/** The words that say that an action concerns a constraint or an index, and not a column. */
+function takeConstraintKind(sql: TokenCursor): boolean {
+  if (sql.take('constraint')) return true
+  if (sql.isPostgres) return false
+  return sql.take('foreign', 'key') || Boolean(sql.takeAny('check', 'index', 'key'))
+}
+
+/** After RENAME, a bare name is the table's new name on MySQL, but a column on Postgres. */
+function takeTableRename(sql: TokenCursor): boolean {
+  if (sql.takeAny('to', 'as')) return true
+  return !sql.isPostgres && !sql.at('column')
 }
 
 /** The action INHERIT of ALTER TABLE. In parentheses, the word is a column. */

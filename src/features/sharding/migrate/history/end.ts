@@ -1,6 +1,9 @@
 /**
  * Ends the history: checks the schema that it has left, moves its rows to their shards, and drops the tables that only the default
  * database keeps. The journal has these steps, so a database that is added later ends with the same schema.
+ *
+ * `state.ts` says what the history is. Its end is two changes: `distribute` must succeed and marks the history as ended, and
+ * `dropInOthers` only cleans up, so its failure is a warning and a later migration tries again.
  */
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import { readCatalog, readKeyKinds } from '../../database/catalog.ts'
@@ -76,6 +79,7 @@ async function distribute(draft: Draft, history: History): Promise<void> {
     throw new ConfigurationError(
       `the migrations have created ${own[0]?.name} in "${history.home}"; expected that as defaultDatabase`,
     )
+  // A view is partial if it names one table shard, or stores the rows of one of several databases.
   const isPartial = (view: Relation): boolean =>
     wordsIn(view.definition).some((word) => set.tables.has(word) && !set.logicalTables.has(word)) ||
     (view.kind === 'MATERIALIZED VIEW' && members.length > 1 && usesShardedTable(set, view))
@@ -164,9 +168,7 @@ async function hasRowsElsewhere(set: ShardSet, { home }: History): Promise<boole
 export async function settleHistory(set: ShardSet, signal?: AbortSignal): Promise<void> {
   await dropStagedTables(set)
   const history = await peekHistory(set)
-  if (
-    history &&
-    (history.isEnded || (await findMap(set)) || (await hasRowsElsewhere(set, history)))
-  )
-    await end(set, signal)
+  if (history === undefined) return
+  const isOver = history.isEnded || (await findMap(set)) || (await hasRowsElsewhere(set, history))
+  if (isOver) await end(set, signal)
 }

@@ -24,7 +24,7 @@ import {
 import { expandDdl } from '../ddl/expand.ts'
 import { logicalName } from '../names.ts'
 
-/** Statements about physical tables. */
+/** A constraint, index, trigger or privilege of the physical table `owner`, with the SQL that drops and creates it. */
 interface TableObject {
   readonly owner: string
   readonly drop: string
@@ -122,6 +122,7 @@ export async function expandRename(
   function expandAs(name: string, text: string): PhysicalDdl[] {
     const sql = cursor(text)
     const edits = sql.tokens.flatMap(({ start, end, value }, at) => {
+      // The keyword before the name, which may have a schema.
       const before = sql.peek(at - (sql.peek(at - 1).key === '.' ? 3 : 1)).key
       const isObject = /^(table|on|references|constraint|index|trigger)$/.test(before)
       if (!isObject || !isName(sql.peek(at))) return []

@@ -1,4 +1,10 @@
-/** Moves the rows that the history has written to their databases and table shards. */
+/**
+ * Moves seeds to their databases and table shards. Seeds are the rows that migrations have inserted before the first start,
+ * which are all in the first table shard of the home database (`state.ts`).
+ *
+ * The moves are steps of one atomic change. All rows are read before and after them, and any difference fails the change,
+ * because a cascade or a trigger of the user could otherwise delete or alter rows unnoticed.
+ */
 
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../../../core/errors/errors.ts'

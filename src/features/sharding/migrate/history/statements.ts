@@ -1,4 +1,10 @@
-/** The statements of the history. They change only where table shards need their physical names. */
+/**
+ * The statements of the history, which are the migrations that build empty databases before their first start (`state.ts`).
+ *
+ * Queries and writes run only in the history's home database. DDL runs in every database, for unsharded tables too, because
+ * a later statement may rename such a table to a sharded one or refer to it. `history.names` collects those tables, so that
+ * `end.ts` can drop them outside the home. A statement changes only where table shards need their physical names.
+ */
 import { textLiteral } from '../../database/literals.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
@@ -117,13 +123,14 @@ export async function planInHistory(
   const sql = new TokenCursor(ddl, engineOf(set))
   const words = wordsOf(ddl)
   const isBlock = sql.at('do')
-  const { expanded, isData } = isBlock
-    ? await expandBlock(context, sql, words)
-    : {
-        expanded: (await expandRename(context, home, ddl)) ?? expandDdl(context, sql),
-        isData: false,
-      }
-  if (isData) return expanded.map(({ text }) => ({ text, settings, only: history.home }))
+  let expanded: PhysicalDdl[]
+  if (isBlock) {
+    const block = await expandBlock(context, sql, words)
+    expanded = block.expanded
+    if (block.isData) return expanded.map(({ text }) => ({ text, settings, only: history.home }))
+  } else {
+    expanded = (await expandRename(context, home, ddl)) ?? expandDdl(context, sql)
+  }
 
   const { table } = expanded[0] ?? {}
   const named = table === undefined ? words : [...words, table]
@@ -132,20 +139,23 @@ export async function planInHistory(
   const created = history.names.filter((name) => existing.has(name))
   const isForeign = (name: string): boolean =>
     existing.has(name) && !created.includes(name) && !isShared(set, name)
-  const isElsewhere = ddl.tokens.some(
+  const isInOtherSchema = ddl.tokens.some(
     ({ value }, at) =>
       value === table &&
       ddl.tokens[at - 1]?.key === '.' &&
       !context.schemas.includes(ddl.tokens[at - 2]?.value ?? ''),
   )
   const hasTables = isBlock || expanded.some(({ on }) => on === 'default')
-  if (hasTables && (isElsewhere || named.some(isForeign))) return undefined
+  if (hasTables && (isInOtherSchema || named.some(isForeign))) return undefined
 
+  // Any unknown word may be the name of a new table. The next statement keeps only those that have come to exist.
   const added = words.filter((word) => !existing.has(word) && !isShared(set, word))
   draft.history = { ...history, names: [...new Set([...created, ...added])] }
   const isNeeded = isShared(set, table ?? '') || words.some((word) => set.logicalTables.has(word))
+  // The text for the default database runs everywhere, so the shorter text for the others is not needed beside it.
+  const hasDefaultText = expanded.some(({ on }) => on === 'default')
   const steps = expanded
-    .filter(({ on }) => on !== 'others' || !expanded.some((one) => one.on === 'default'))
+    .filter(({ on }) => on !== 'others' || !hasDefaultText)
     .map(
       ({ on, text, table, index }): Step => ({
         text,
@@ -156,12 +166,10 @@ export async function planInHistory(
         isOptional: (on === 'default' && !isNeeded) || undefined,
       }),
     )
-  const mayWrite = isBlock
-    ? words.some((word) => writeVerbs.has(word))
-    : ddl.tokens[0]?.key === 'create' &&
-      table !== undefined &&
-      !existing.has(table) &&
-      ddl.tokens.some(({ key }) => key === 'select' || key === 'values')
+  const createsTable =
+    ddl.tokens[0]?.key === 'create' && table !== undefined && !existing.has(table)
+  const hasQuery = ddl.tokens.some(({ key }) => key === 'select' || key === 'values')
+  const mayWrite = isBlock ? words.some((word) => writeVerbs.has(word)) : createsTable && hasQuery
   if (!mayWrite) return steps
   const text = emptyingSql(draft, draft.history, isBlock ? undefined : table)
   return [...steps, { text, except: history.home, isOptional: true }]

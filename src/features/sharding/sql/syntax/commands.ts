@@ -16,8 +16,11 @@ function readModes(sql: TokenCursor): Omit<Control, 'action'> {
       modes.isolation = levels.find((level) => sql.take(...level.split(' '))) ?? sql.fail()
     else if (sql.take('read', 'only')) modes.readOnly = true
     else if (sql.take('read', 'write')) modes.readOnly = false
-    else if (!sql.takeAny(',', 'not', 'deferrable') && !sql.take('with', 'consistent', 'snapshot'))
-      return modes
+    else {
+      const wasIgnored =
+        sql.takeAny(',', 'not', 'deferrable') || sql.take('with', 'consistent', 'snapshot')
+      if (!wasIgnored) return modes
+    }
   }
 }
 
@@ -145,6 +148,7 @@ function readExplain(sql: TokenCursor): ExplainClause | undefined {
   return atStatement(sql) ? { ...options, end: sql.start - offset } : undefined
 }
 
+/** Tries EXPLAIN, transaction control and SET in turn. Any other statement is classified by its first word. */
 export function readCommand(sql: TokenCursor): TransactionControl | Setting | Command {
   const span = { start: sql.start, end: sql.text.length }
   const keyword = sql.peek().key

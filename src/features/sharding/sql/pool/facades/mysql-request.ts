@@ -45,13 +45,12 @@ function toPositional(sql: string, byName: Options): [string, unknown[]] {
 const isRaw = (value: object): boolean => typeof Object(value).toSqlString === 'function'
 
 /** Whether mysql2 may write it as more than one literal. */
-const isCompound = (value: unknown): value is object =>
-  typeof value === 'object' &&
-  value !== null &&
-  (Array.isArray(value) ||
-    isRaw(value) ||
-    typeof value.toString !== 'function' ||
-    value.toString === Object.prototype.toString)
+function isCompound(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false
+  if (Array.isArray(value) || isRaw(value)) return true
+  // A date or a buffer has a text of its own. A plain object becomes a list of assignments.
+  return typeof value.toString !== 'function' || value.toString === Object.prototype.toString
+}
 
 /** A statement with more values is hardly sent twice, so parameters would only cost memory. */
 const cachedValuesMax = 10_000
@@ -68,7 +67,10 @@ const isInlinable = (value: unknown): boolean =>
 const isInlinableList = (value: unknown): boolean =>
   Array.isArray(value) && value.every((one) => isInlinable(one) || isInlinableList(one))
 
-/** Smaller than a closure. */
+/**
+ * Stands for a scalar while mysql2 formats the statement. It writes a `?` and appends its value to `written`, so the values
+ * end up in the order of the text. It is a class, because a bulk insert makes many, and closures are larger.
+ */
 class Marker {
   readonly #value: unknown
   readonly #written: unknown[]
@@ -120,9 +122,12 @@ export function toRequest(
   if (typeof sql !== 'string')
     throw new InvalidArgumentError(`sql of the query is ${shownValue(sql)}; expected SQL`)
   const given = statement.values ?? []
-  let [text, values]: [string, unknown[]] = [sql, Array.isArray(given) ? given : [given]]
+  let text = sql
+  let values: unknown[] = Array.isArray(given) ? given : [given]
   if (namedPlaceholders && !Array.isArray(given)) [text, values] = toPositional(sql, Object(given))
-  if (!isPrepared && values.length > 0 && (text.includes('??') || values.some(isCompound)))
+  // `??` stands for a name. The server gets the values of a prepared statement as they are.
+  const isFormatted = !isPrepared && values.length > 0
+  if (isFormatted && (text.includes('??') || values.some(isCompound)))
     [text, values] = expand(formatter, text, values, config.stringifyObjects)
   const { timezone } = defaults
   // mysql2 would write a date in the time zone of the real connection.

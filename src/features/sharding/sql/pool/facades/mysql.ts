@@ -35,6 +35,10 @@ const inheritedOptions = [
 
 const poolClosed = () => new ClosedError('the pool is closed')
 
+/**
+ * Lends sessions as mysql2's pool lends connections. `#all` has every open session, and `#idle` those that are not lent.
+ * Callers wait only while none is idle and the limit is reached, so each release or end of a session serves the first waiter.
+ */
 class SessionPool extends Queryable {
   readonly config: { readonly connectionLimit: number; readonly connectionConfig: Options }
   readonly #options: Options

@@ -128,10 +128,10 @@ class SessionClient extends EventEmitter {
   setTypeParser(...values: [oid: number, parse: Parser]): void {
     const { TypeOverrides } = loadPg()
     const types = this.#types()
+    // As in pg, a parser applies to one client, so the overrides that clients share are wrapped and not changed.
+    const isShared = types === this.#realTypes || types === this.#config.types
     const overrides =
-      types instanceof TypeOverrides && types !== this.#realTypes && types !== this.#config.types
-        ? types
-        : new TypeOverrides(types as never)
+      types instanceof TypeOverrides && !isShared ? types : new TypeOverrides(types as never)
     Reflect.apply(overrides.setTypeParser, overrides, values)
     this.#defaults.types = overrides
   }
