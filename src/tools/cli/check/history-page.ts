@@ -35,54 +35,74 @@ export function renderHistoryPage({
 }: HistoryPageOptions): string {
   const bars = drawn === undefined ? [] : selectBars(drawn)
   const hidden = (drawn?.bars.length ?? 0) - bars.length
+  const hiddenNote =
+    hidden > 0 ? `${hidden} operations far from the end of the longest order are not drawn.` : ''
+  const diagram =
+    drawn === undefined ? '' : `${renderSvg(bars, drawn)}\n${renderTable(bars, drawn)}`
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><title>${escapeHtml(model)}: ${verdict}</title>
 <meta name="viewport" content="width=device-width"><style>${style}</style></head><body>
 <h1 class="${verdict}">${verdict}</h1>
 <p>${escapeHtml(path)}, ${operations} operations, model ${escapeHtml(model)}. ${verdictTexts[verdict]}
-${hidden > 0 ? `${hidden} operations far from the end of the longest order are not drawn.` : ''}</p>
+${hiddenNote}</p>
 <p class="legend"><span class="key placed">3</span> place in the longest order that is possible
 <span class="key stuck">!</span> may come next by its time, but the model refuses it
 <span class="key reason">&nbsp;</span> part of the reason: whatever the others did, these cannot all be
 <span class="key open">&nbsp;</span> open: its end was not seen</p>
-${drawn === undefined ? '' : renderSvg(bars, drawn)}
-${drawn === undefined ? '' : renderTable(bars, drawn)}
+${diagram}
 </body></html>
 `
 }
 
-/** Selects the bars around the end of the longest valid linearization. */
+/**
+ * Selects at most `barsMax` bars: half of them before the first operation that cannot follow the linearization, a quarter
+ * from that operation on, and a quarter for the marked operations, wherever they are.
+ */
 function selectBars({ bars, order, stuck, reason }: Diagram): Bar[] {
   if (bars.length <= barsMax) return [...bars]
-  const isMarked = (bar: Bar): boolean => stuck.has(bar) || reason.has(bar)
-  const middle = Math.max(
-    0,
-    bars.findIndex((bar) => stuck.has(bar)),
-  )
+  const firstStuck = bars.findIndex((bar) => stuck.has(bar))
+  const middle = Math.max(0, firstStuck)
   const near = bars.slice(Math.max(0, middle - barsMax / 2), middle + barsMax / 4)
-  const others = order.size > 0 || stuck.size > 0 ? bars.filter(isMarked).slice(0, barsMax / 4) : []
-  return [...new Set([...near, ...others])].sort((a, b) => a.calledAt - b.calledAt)
+  const hasLinearization = order.size > 0 || stuck.size > 0
+  const marked = hasLinearization ? bars.filter((bar) => stuck.has(bar) || reason.has(bar)) : []
+  const selected = new Set([...near, ...marked.slice(0, barsMax / 4)])
+  return [...selected].sort((a, b) => a.calledAt - b.calledAt)
 }
 
-function classOf(bar: Bar, { order, stuck, reason }: Diagram): string {
-  const classes = [stuck.has(bar) ? 'stuck' : order.has(bar) ? 'placed' : 'other']
-  if (reason.has(bar)) classes.push('reason')
+/** The bar's place in the linearization, as a CSS class and as a prefix of its text. */
+function placeOf(bar: Bar, { order, stuck }: Diagram): { name: string; mark: string } {
+  if (stuck.has(bar)) return { name: 'stuck', mark: '! ' }
+  const position = order.get(bar)
+  if (position === undefined) return { name: 'other', mark: '' }
+  return { name: 'placed', mark: `${position + 1}. ` }
+}
+
+function classOf(bar: Bar, drawn: Diagram): string {
+  const classes = [placeOf(bar, drawn).name]
+  if (drawn.reason.has(bar)) classes.push('reason')
   if (!Number.isFinite(bar.returnedAt)) classes.push('open')
   return classes.join(' ')
 }
 
-function renderSvg(bars: readonly Bar[], drawn: Diagram): string {
-  const lanes = new Map<number | string, number>()
+/** The row of each process. Numbered processes are sorted as numbers, and named ones as text. */
+function assignLanes(bars: readonly Bar[]): Map<number | string, number> {
   const processes = [...new Set(bars.map(({ process }) => process))]
   processes.sort((a, b) => Number(a) - Number(b) || String(a).localeCompare(String(b)))
-  for (const process of processes) lanes.set(process, lanes.size)
-  // Events are evenly spaced, because only their order matters.
+  return new Map(processes.map((process, lane) => [process, lane]))
+}
+
+/** The column of each time. Events are evenly spaced, because only their order matters. */
+function assignColumns(bars: readonly Bar[]): Map<number, number> {
   const times = new Set(bars.flatMap(({ calledAt, returnedAt }) => [calledAt, returnedAt]))
-  const columns = new Map<number, number>()
-  for (const time of [...times].sort((a, b) => (a < b ? -1 : 1))) {
-    if (Number.isFinite(time)) columns.set(time, columns.size)
-  }
+  const sorted = [...times].filter(Number.isFinite).sort((a, b) => a - b)
+  return new Map(sorted.map((time, column) => [time, column]))
+}
+
+function renderSvg(bars: readonly Bar[], drawn: Diagram): string {
+  const lanes = assignLanes(bars)
+  const columns = assignColumns(bars)
   const width = namesWidth + (columns.size + 1) * eventWidth
+  // An open operation returns at infinity, which is drawn after the last column.
   const x = (time: number): number => namesWidth + (columns.get(time) ?? columns.size) * eventWidth
   const names = Array.from(lanes, ([process, lane]) => {
     const y = lane * laneHeight
@@ -93,8 +113,7 @@ function renderSvg(bars: readonly Bar[], drawn: Diagram): string {
     const y = (lanes.get(bar.process) ?? 0) * laneHeight + 4
     const from = x(bar.calledAt)
     const length = Math.max(10, x(bar.returnedAt) - from - 4)
-    const number = drawn.order.get(bar)
-    const mark = drawn.stuck.has(bar) ? '! ' : number === undefined ? '' : `${number + 1}. `
+    const { mark } = placeOf(bar, drawn)
     return `<g class="${classOf(bar, drawn)}"><title>${escapeHtml(`line ${bar.line}: ${bar.text}`)}</title>
 <rect x="${from}" y="${y}" width="${length}" height="${laneHeight - 8}" rx="3"/>
 <svg x="${from}" y="${y}" width="${length}" height="${laneHeight - 8}"><text x="5" y="17">${mark}${escapeHtml(truncate(bar.text))}</text></svg></g>`

@@ -41,13 +41,13 @@ export function trackActivity(
       else if (name === 'rpcCallsFailed') getStats(current.served, labels?.service).errors += by
     },
     measure(name, durationMs, labels) {
-      const isRouted = name === 'gatewayResponseMs'
-      if (name !== 'rpcServedMs' && name !== 'rpcCallMs' && !isRouted) return
-      const isMade = name === 'rpcCallMs'
-      const calls = isRouted
-        ? getStats(current.routed, labels?.route)
-        : getStats(isMade ? current.made : current.served, labels?.service)
-      countCall(calls, isMade && labels?.outcome !== 'ok', durationMs)
+      let calls: CallStats
+      if (name === 'rpcServedMs') calls = getStats(current.served, labels?.service)
+      else if (name === 'rpcCallMs') calls = getStats(current.made, labels?.service)
+      else if (name === 'gatewayResponseMs') calls = getStats(current.routed, labels?.route)
+      else return
+      // The failures of served calls are counted above.
+      countCall(calls, name === 'rpcCallMs' && labels?.outcome !== 'ok', durationMs)
       calls.totalMs += durationMs
     },
     read() {

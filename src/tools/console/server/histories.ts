@@ -24,6 +24,7 @@ export interface Histories {
   read(name: string, stepMs: number, nowMs: number): readonly (number | null)[]
 }
 
+/** Slot N covers the Nth interval since 1970, and is stored at N modulo `pointsKept`. NaN means no measurement. */
 interface Ring {
   newest: number
   readonly points: Float32Array
@@ -41,6 +42,7 @@ export function createHistories(): Histories {
     }
     for (const [index, ring] of rings.entries()) {
       const slot = Math.floor(nowMs / (historySteps[index] ?? 1))
+      // The slots since the last measurement still hold the points of an earlier turn of the ring.
       const skipped = Math.min(pointsKept, Math.max(0, slot - ring.newest))
       for (let back = 0; back < skipped; back++)
         ring.points[(slot - back) % pointsKept] = Number.NaN

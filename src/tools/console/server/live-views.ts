@@ -45,10 +45,13 @@ const recheckMs = 10_000
 export function createLiveViews(options: LiveViewOptions): LiveViews {
   const { processes, snapshots, beatMs = 500, idleMs = Number.POSITIVE_INFINITY } = options
   const sinceMs = Date.now()
+  /** Each reader, with the check that it is still authorized. */
   const readers = new Map<Reader, () => Promise<boolean>>()
   const history = createHistories()
   const events = createEventLog()
+  /** When a reader was last connected. */
   let readAtMs = sinceMs
+  /** When the latest view was begun. */
   let latestMs = 0
   let latestBytes = 0
   let isBusy = false
@@ -79,7 +82,9 @@ export function createLiveViews(options: LiveViewOptions): LiveViews {
     if (readers.size > 0) readAtMs = nowMs
     // Two samples per history interval ensure that none stays empty.
     const pauseMs = readers.size === 0 ? historySteps[0] / 2 : latestBytes / bytesPerMs
-    if (isBusy || nowMs - latestMs < pauseMs || nowMs - readAtMs > idleMs) return
+    const isTooSoon = nowMs - latestMs < pauseMs
+    const isUnwatched = nowMs - readAtMs > idleMs
+    if (isBusy || isTooSoon || isUnwatched) return
     isBusy = true
     latestMs = nowMs
     const view = await (options.outage?.track(buildView()) ?? buildView()).catch(() => undefined)

@@ -180,6 +180,7 @@ export function createStoredWork(
       requireOneOf('action', action, actions)
       const target = validateTarget(source, request)
       const { ids, filter, signal, reason } = target
+      // Viewers read the log, so it never has the input itself.
       const detail =
         target.input === undefined
           ? (signal?.name ?? reason ?? target.step)
@@ -210,6 +211,7 @@ function toLogResult(
   return { outcome, applied, skipped, error: mayQuote ? 'it was refused' : failure.message }
 }
 
+/** Returns only the known fields, because the request comes from a browser and its filter is logged. */
 function validateTarget(source: WorkSource, request: ActRequest): WorkTarget {
   const { kind, action, ids, filter, after, signal, reason, input, dueAtMs, priority } = request
   if (input !== undefined && (action !== 'run-again' || ids?.length !== 1))

@@ -1,12 +1,14 @@
 /**
- * Buttons for actions on stored work. They count the matches of a filter, ask for confirmation, apply the action in batches
- * and report the result.
+ * Buttons for actions on stored work. A press goes through four steps, and the operator can stop at each of the first three:
+ *
+ * 1. `withCount` counts the matches of a filter, and bounds the action to them.
+ * 2. `confirmAction` asks for confirmation, and for the fields that the action needs.
+ * 3. `run` sends one request for each batch.
+ * 4. `reportResult` or `reportFailure` says what has changed.
  */
 
-import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import { parseExactJson } from '../../work/forms/exact-json.ts'
 import { addResults, describeReason, noResult } from '../../work/results.ts'
 import type {
   WorkAction,
@@ -16,10 +18,11 @@ import type {
   WorkTarget,
 } from '../../work/types.ts'
 import { mayAct } from '../data/view.ts'
-import { Modal, notify, showDialog } from '../parts/dialog.tsx'
+import { notify, showDialog } from '../parts/dialog.tsx'
 import { formatCount, pluralize } from '../parts/quantity.tsx'
 import { countMatches } from '../search/count-matches.ts'
 import { conditionTexts } from '../search/filter-parameters.ts'
+import { counting, form, progress } from './action-dialogs.tsx'
 import { actionLabels, kinds } from './kinds.ts'
 import { statusText } from './parts.tsx'
 import { request, revision } from './requests.ts'
@@ -39,21 +42,6 @@ interface Subject {
   /** The input as JSON, to edit for `run-again`. */
   readonly input?: string | undefined
 }
-
-interface Form {
-  readonly title: string
-  readonly say: string
-  readonly action: WorkAction
-  readonly signals: readonly string[]
-  readonly input: string
-  resolve(fields: WorkTarget | undefined): void
-}
-
-const form: Signal<Form | undefined> = signal(undefined)
-/** The progress of an action on a filter. Clearing it stops the action. */
-const progress: Signal<string | undefined> = signal(undefined)
-/** The progress of counting. Clearing it stops the count. */
-const counting: Signal<string | undefined> = signal(undefined)
 
 /** The action skips an entry that has changed since it was shown. A process of 0.6 gives no revisions. */
 export const toTarget = (entries: readonly WorkEntry[]): WorkTarget => ({
@@ -87,11 +75,12 @@ export function Actions(
   const buttons = props.actions.map((action) => {
     const { verb, verbForAll = verb.replace(/^\w+/, '$& all'), isHard } = actionLabels[action]
     const isPrimary = isImmediate(props.target, action)
+    const safeClass = isPrimary ? 'go' : ''
     return (
       <button
         type="button"
         key={action}
-        class={isHard ? 'danger' : isPrimary ? 'go' : ''}
+        class={isHard ? 'danger' : safeClass}
         disabled={isBusy}
         onClick={() => void press(action)}
       >
@@ -103,6 +92,7 @@ export function Actions(
   return <>{buttons}</>
 }
 
+/** Whether the action needs no confirmation. One on several entries always does. */
 const isImmediate = ({ ids = [], filter }: WorkTarget, action: WorkAction): boolean =>
   actionLabels[action].isImmediate === true && filter === undefined && ids.length <= 1
 
@@ -117,6 +107,7 @@ async function withCount(subject: Subject, action: WorkAction): Promise<Subject 
     pluralize(count, `${status} ${one}`, `${status} ${many}`)
   let isShown = false
   const matches = await countMatches({ kind, name }, filter, (count) => {
+    // The operator has closed the dialog.
     if (isShown && counting.value === undefined) return false
     isShown = true
     counting.value = `${describe(count)} so far.`
@@ -161,17 +152,16 @@ async function confirmAction(
       form.value = { title, say, action, signals, input: isEdited ? input : '', resolve }
     })
   }
+  // For an irreversible action on a filter, the operator must type the action's name.
   const word = isHard && target.filter !== undefined ? { word: action } : {}
   const label = action === 'cancel' ? 'Yes, cancel' : verb
-  return (await showDialog({ title, say, verb: label, hard: isHard, ...word }))
-    ? { step }
-    : undefined
+  const isConfirmed = await showDialog({ title, say, verb: label, hard: isHard, ...word })
+  return isConfirmed ? { step } : undefined
 }
 
 /** @returns `undefined` after a failure. */
 async function run(subject: Subject, action: WorkAction): Promise<WorkActResult | undefined> {
   const { kind, name, target } = subject
-  const { verb } = actionLabels[action]
   let total = noResult
   let next: string | undefined
   if (target.filter !== undefined) progress.value = describeCounts(subject, action, total)
@@ -186,38 +176,50 @@ async function run(subject: Subject, action: WorkAction): Promise<WorkActResult 
     if (progress.value !== undefined) progress.value = describeCounts(subject, action, total)
   } while (next !== undefined && progress.value !== undefined)
   progress.value = undefined
-  const { applied, skipped, followers = 0, failure } = total
-  if (failure !== undefined) {
-    const isUnknown = failure.outcome === 'unknown'
-    const before = applied > 0 ? describeCounts(subject, action, total) : ''
-    const after = isUnknown
-      ? 'The last request may have taken effect.'
-      : before
-        ? ''
-        : 'Nothing was changed.'
-    void showDialog({
-      title: `${verb} failed`,
-      say: `${failure.message}\n\n${`${before} ${after}`.trim()}`,
-    })
+  if (total.failure !== undefined) {
+    reportFailure(subject, action, total)
     return undefined
   }
+  reportResult(subject, action, total, next !== undefined)
+  return total
+}
+
+function reportFailure(subject: Subject, action: WorkAction, total: WorkActResult): void {
+  const { applied, failure } = total
+  const effects: string[] = []
+  if (applied > 0) effects.push(describeCounts(subject, action, total))
+  if (failure?.outcome === 'unknown') effects.push('The last request may have taken effect.')
+  void showDialog({
+    title: `${actionLabels[action].verb} failed`,
+    say: `${failure?.message}\n\n${effects.join(' ') || 'Nothing was changed.'}`,
+  })
+}
+
+function reportResult(
+  subject: Subject,
+  action: WorkAction,
+  total: WorkActResult,
+  wasStopped: boolean,
+): void {
+  const { applied, skipped, followers = 0, reasons = [] } = total
+  const confirmed = subject.target.countMax ?? 0
   // What was confirmed but no longer matches the filter is never listed, so the server cannot count it.
-  const lost =
-    next === undefined ? Math.max(0, (target.countMax ?? 0) - applied - skipped - followers) : 0
+  const lost = wasStopped ? 0 : Math.max(0, confirmed - applied - skipped - followers)
   const sentences = [
-    next !== undefined && 'Stopped.',
+    wasStopped && 'Stopped.',
     describeCounts(subject, action, total),
-    ...(total.reasons ?? []).map(describeReason),
+    ...reasons.map(describeReason),
     lost > 0 && `Skipped ${formatCount(lost)} that changed after the count.`,
   ].filter(Boolean)
+  if (skipped + lost === 0) {
+    notify(sentences.join(' '))
+    return
+  }
   // A toast would vanish before its reasons are read.
-  if (skipped + lost === 0) notify(sentences.join(' '))
-  else
-    void showDialog({
-      title: `${verb}: ${formatCount(skipped + lost)} skipped`,
-      say: sentences.join('\n\n'),
-    })
-  return total
+  void showDialog({
+    title: `${actionLabels[action].verb}: ${formatCount(skipped + lost)} skipped`,
+    say: sentences.join('\n\n'),
+  })
 }
 
 function describeCounts(subject: Subject, action: WorkAction, result: WorkActResult): string {
@@ -235,119 +237,4 @@ function describeCounts(subject: Subject, action: WorkAction, result: WorkActRes
       `${pluralize(followers, 'other message')} of the same key went back to the queue too.`,
   ]
   return sentences.filter(Boolean).join(' ')
-}
-
-export function ActionDialogs(): JSX.Element | null {
-  const stop = (): void => {
-    progress.value = undefined
-  }
-  if (form.value !== undefined) return <Fields request={form.value} />
-  if (counting.value !== undefined) return <Counting text={counting.value} />
-  if (progress.value === undefined) return null
-  return (
-    <Modal label="Progress" closed={stop}>
-      <h2>Working …</h2>
-      <p role="status">{progress.value}</p>
-      <div class="row">
-        <button type="button" data-first onClick={stop}>
-          Stop after this batch
-        </button>
-      </div>
-    </Modal>
-  )
-}
-
-function Counting({ text }: { readonly text: string }): JSX.Element {
-  const stop = (): void => {
-    counting.value = undefined
-  }
-  return (
-    <Modal label="Counting" closed={stop}>
-      <h2>Counting …</h2>
-      <p role="status">{text}</p>
-      <div class="row">
-        <button type="button" data-first onClick={stop}>
-          Stop counting
-        </button>
-      </div>
-    </Modal>
-  )
-}
-
-function Fields({ request }: { readonly request: Form }): JSX.Element {
-  const { title, say, action, signals, input, resolve } = request
-  const isSignal = action === 'signal'
-  const isCopy = action === 'run-again'
-  const [text, setText] = useState(isSignal ? (signals[0] ?? '') : '')
-  const [json, setJson] = useState(input)
-  const parsed = parse(json)
-  const close = (fields?: WorkTarget): void => {
-    form.value = undefined
-    resolve(fields)
-  }
-  function submit(event: SubmitEvent): void {
-    event.preventDefault()
-    if (typeof parsed === 'string') return
-    if (isCopy) close(json === input ? {} : { input: parsed.payload })
-    else close(isSignal ? { signal: { name: text.trim(), ...parsed } } : { reason: text.trim() })
-  }
-  const isFilled = (isCopy ? json : text).trim() !== '' && typeof parsed !== 'string'
-  return (
-    <Modal label={title} closed={() => close()}>
-      <form onSubmit={submit}>
-        <h2>{title}</h2>
-        <p>{say}</p>
-        {!isCopy && (
-          <label>
-            {isSignal ? 'Signal name' : 'Reason'}
-            <input
-              data-first
-              list={isSignal ? 'signals' : undefined}
-              maxLength={isSignal ? 150 : 500}
-              value={text}
-              onInput={({ currentTarget }) => setText(currentTarget.value)}
-            />
-          </label>
-        )}
-        <datalist id="signals">
-          {signals.map((name) => (
-            <option key={name} value={name} />
-          ))}
-        </datalist>
-        {(isSignal || isCopy) && (
-          <label>
-            {isCopy ? 'Input' : 'Payload'}{' '}
-            {typeof parsed === 'string' ? <b class="bad">{parsed}</b> : <small>as JSON</small>}
-            <textarea
-              class="json"
-              rows={isCopy ? 12 : 5}
-              value={json}
-              onInput={({ currentTarget }) => setJson(currentTarget.value)}
-            />
-          </label>
-        )}
-        <div class="row">
-          <button type="button" onClick={() => close()}>
-            Leave it
-          </button>
-          <button
-            type="submit"
-            class={actionLabels[action].isHard ? 'danger' : 'go'}
-            disabled={!isFilled}
-          >
-            {isSignal ? 'Send signal' : actionLabels[action].verb}
-          </button>
-        </div>
-      </form>
-    </Modal>
-  )
-}
-
-/** @returns the payload, or an error message. */
-function parse(text: string): { readonly payload?: unknown } | string {
-  try {
-    return text.trim() === '' ? {} : { payload: parseExactJson(text) }
-  } catch (error) {
-    return error instanceof RangeError ? error.message : 'is not valid JSON'
-  }
 }

@@ -1,5 +1,8 @@
 /**
  * Merges the stored work of several services. For each kind of work, they may share a store or have separate ones.
+ *
+ * A read asks one service of each store. A list, and an action on a filter, go through the stores one after another, so their
+ * cursor is `SERVICE:CURSOR`. An action on an id goes to only one service, so that it is never applied twice.
  */
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { commandFailure } from '../../../../core/observability/publications.ts'
@@ -33,8 +36,9 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
   async function workFor(request: FormRequest): Promise<StoredWork> {
     const { kind, name, id } = Object(request) as FormRequest
     const all = await locate(kind, name)
-    for (const { work } of all.length > 1 && id !== undefined ? all : [])
-      if ((await work.show(kind, name, id as string)) !== undefined) return work
+    if (all.length > 1 && id !== undefined) {
+      for (const { work } of all) if ((await work.show(kind, name, id)) !== undefined) return work
+    }
     return (all[0] as Provider).work
   }
 
@@ -56,16 +60,16 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
       const entries: WorkEntry[] = []
       let report: SearchReport & { isPartial?: true } = {}
       const positions = resumeFrom(await locate(kind, name), query.after)
-      for (const { lender, after } of positions) {
+      for (const { provider, after } of positions) {
         const limit = query.limit - entries.length
         if (entries.length > 0 && limit <= 0)
-          return { ...report, entries, next: toCursor(lender, '') }
-        const page = await lender.work.list(kind, name, { ...query, after, limit })
+          return { ...report, entries, next: toCursor(provider, '') }
+        const page = await provider.work.list(kind, name, { ...query, after, limit })
         entries.push(...page.entries)
         const isPartial = report.isPartial || page.isPartial
         report = { ...addReports(report, page), ...(isPartial && { isPartial }) }
         if (page.next !== undefined)
-          return { ...report, entries, next: toCursor(lender, page.next) }
+          return { ...report, entries, next: toCursor(provider, page.next) }
       }
       return { ...report, entries }
     },
@@ -99,8 +103,8 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
       const { kind, name, ids, after } = Object(request) as ActRequest
       if (!Array.isArray(ids))
         return applyBatches(
-          resumeFrom(await locate(kind, name), after).map(({ lender, after }) => ({
-            lender,
+          resumeFrom(await locate(kind, name), after).map(({ provider, after }) => ({
+            provider,
             request: { ...request, after },
           })),
         )
@@ -110,7 +114,7 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
 }
 
 interface Batch {
-  readonly lender: Provider
+  readonly provider: Provider
   readonly request: ActRequest
 }
 
@@ -122,7 +126,7 @@ async function splitByOwner(
 ): Promise<Batch[]> {
   // The service refuses a list that is empty or too long.
   if (all.length === 1 || ids.length === 0 || ids.length > 1_000)
-    return all.slice(0, 1).map((provider) => ({ lender: provider, request }))
+    return all.slice(0, 1).map((provider) => ({ provider, request }))
   const batches: Batch[] = []
   const narrow = (selected: readonly Selected[]): ActRequest => ({
     ...request,
@@ -136,21 +140,22 @@ async function splitByOwner(
     )
     const owned = remaining.filter((_, at) => details[at] !== undefined)
     remaining = remaining.filter((_, at) => details[at] === undefined)
-    if (owned.length > 0) batches.push({ lender: provider, request: narrow(owned) })
+    if (owned.length > 0) batches.push({ provider, request: narrow(owned) })
   }
   // Absent ids are skipped, and logged as such.
-  const provider = batches[0]?.lender ?? (all[0] as Provider)
-  if (remaining.length > 0) batches.push({ lender: provider, request: narrow(remaining) })
+  const provider = batches[0]?.provider ?? (all[0] as Provider)
+  if (remaining.length > 0) batches.push({ provider, request: narrow(remaining) })
   return batches
 }
 
+/** Stops at a failure, and at a store that has more matches. It throws only if nothing was changed. */
 async function applyBatches(batches: readonly Batch[]): Promise<WorkActResult> {
   let total = noResult
-  for (const { lender, request } of batches) {
+  for (const { provider, request } of batches) {
     const done = total.applied + total.skipped
     const countMax = request.countMax && request.countMax - done
     if (done > 0 && countMax === 0) break
-    const result = await lender.work
+    const result = await provider.work
       .act({ ...request, countMax })
       .catch((error: unknown): WorkActResult => {
         if (total.applied === 0) throw error
@@ -158,7 +163,7 @@ async function applyBatches(batches: readonly Batch[]): Promise<WorkActResult> {
       })
     total = addResults(total, result)
     if (total.failure !== undefined) return total
-    if (result.next !== undefined) return { ...total, next: toCursor(lender, result.next) }
+    if (result.next !== undefined) return { ...total, next: toCursor(provider, result.next) }
   }
   return total
 }
@@ -168,12 +173,12 @@ const toCursor = ({ service }: Provider, after: string): string =>
 
 /** Returns the remaining stores, starting at the cursor. */
 function resumeFrom(all: readonly Provider[], cursor: string | undefined) {
-  if (cursor === undefined) return all.map((provider) => ({ lender: provider, after: undefined }))
+  if (cursor === undefined) return all.map((provider) => ({ provider, after: undefined }))
   const from = all.findIndex((provider) => String(cursor).startsWith(toCursor(provider, '')))
   if (from === -1)
     throw new InvalidArgumentError('after belongs to a service that is not ready; start again')
   return all.slice(from).map((provider, at) => ({
-    lender: provider,
+    provider,
     after: (at === 0 && cursor.slice(toCursor(provider, '').length)) || undefined,
   }))
 }
@@ -195,8 +200,9 @@ function createMergedLog(providers: () => readonly Provider[]): ActionLog {
 }
 
 function uniqueBy<Item>(items: readonly Item[], keyOf: (item: Item) => string): Item[] {
-  const seen = new Set<string>()
-  return items.filter((item) => !seen.has(keyOf(item)) && seen.add(keyOf(item)))
+  const firsts = new Map<string, Item>()
+  for (const item of items) if (!firsts.has(keyOf(item))) firsts.set(keyOf(item), item)
+  return [...firsts.values()]
 }
 
 /** The history in the stores of several services. A store that services share counts once. */
@@ -207,13 +213,13 @@ async function readMergedHistory(
 ): Promise<WorkHistory[]> {
   const providers = query.name === undefined ? distinct(kind) : await locate(kind, query.name)
   const results = await queryAll(providers, async (provider) =>
-    (await provider.work.history(kind, query)).map((history) => ({ lender: provider, history })),
+    (await provider.work.history(kind, query)).map((history) => ({ provider, history })),
   )
   const merged = new Map<string, WorkHistory>()
-  for (const { lender, history } of results.flat()) {
+  for (const { provider, history } of results.flat()) {
     const owners: readonly Provider[] =
       results.length > 1 ? await locate(kind, history.name) : providers
-    if (!owners.includes(lender)) continue
+    if (!owners.includes(provider)) continue
     const earlier = merged.get(history.name)
     merged.set(history.name, earlier ? mergeHistories(earlier, history) : history)
   }

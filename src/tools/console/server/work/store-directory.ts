@@ -1,6 +1,9 @@
 /**
  * Finds the services whose stores hold a name. Drivers have no identity that could be compared, so two services count as
  * sharing a store when both show the same entry.
+ *
+ * Two caches save requests. `comparisons` says for a kind and a pair of services whether they share a store. `locations` has
+ * the result of the last `names` of a kind: for each name, one service for each store that holds it.
  */
 
 import type { Outcomes, WorkHealth } from '../../work/health/types.ts'
@@ -23,7 +26,7 @@ export interface StoreDirectory {
 }
 
 interface NameSource {
-  readonly lender: Provider
+  readonly provider: Provider
   readonly one: WorkName
 }
 
@@ -59,29 +62,32 @@ export function createStoreDirectory(providers: () => readonly Provider[]): Stor
 
   /** If the comparison is inconclusive, the stores count as the same, so that no action is applied twice. */
   async function isSame(kind: KindNames, one: NameSource, other: NameSource): Promise<boolean> {
-    const cached = getComparison(kind.kind, one.lender, other.lender)
+    const cached = getComparison(kind.kind, one.provider, other.provider)
     if (cached !== undefined) return cached
     const isSame = (await compare(kind, one, other)) ?? (await compare(kind, other, one))
     if (isSame !== undefined)
-      comparisons.set(keyOf(kind.kind, [one.lender, other.lender]), { isSame, atMs: Date.now() })
+      comparisons.set(keyOf(kind.kind, [one.provider, other.provider]), {
+        isSame,
+        atMs: Date.now(),
+      })
     return isSame ?? true
   }
 
   async function names(kind: WorkKind): Promise<KindNames> {
     const results = await queryAll(distinct(kind), async (provider) => ({
-      lender: provider,
+      provider,
       found: await provider.work.names(kind),
     }))
     const held = new Map<string, NameSource[]>()
-    for (const { lender, found } of results) {
+    for (const { provider, found } of results) {
       for (const one of found.names) {
         const earlier = held.get(one.name) ?? []
         let isNew = true
-        for (const other of earlier) isNew &&= !(await isSame(found, other, { lender, one }))
-        if (isNew) held.set(one.name, [...earlier, { lender, one }])
+        for (const other of earlier) isNew &&= !(await isSame(found, other, { provider, one }))
+        if (isNew) held.set(one.name, [...earlier, { provider, one }])
       }
     }
-    const broker = results.find(({ found }) => found.isBroker)?.lender
+    const broker = results.find(({ found }) => found.isBroker)?.provider
     locations.set(kind, { held, broker, atMs: Date.now() })
     const merged = [...held.values()].map((all) => all.map(({ one }) => one).reduce(mergeNames))
     // A broker has only some of the statuses.
@@ -94,14 +100,12 @@ export function createStoreDirectory(providers: () => readonly Provider[]): Stor
   async function locate(kind: WorkKind, name: string): Promise<readonly Provider[]> {
     const all = distinct(kind)
     if (all.length === 1) return all
-    const getOwners = () => (locations.get(kind)?.held.get(name) ?? []).map(({ lender }) => lender)
+    const getOwners = () =>
+      (locations.get(kind)?.held.get(name) ?? []).map(({ provider }) => provider)
     const isFresh = Date.now() - (locations.get(kind)?.atMs ?? 0) < locationTtlMs
-    if (
-      !isFresh ||
-      getOwners().length === 0 ||
-      !getOwners().every((provider) => provider.isReady())
-    )
-      await names(kind)
+    const owners = getOwners()
+    const isUsable = isFresh && owners.length > 0 && owners.every((owner) => owner.isReady())
+    if (!isUsable) await names(kind)
     if (getOwners().length > 0) return getOwners()
     const broker = locations.get(kind)?.broker
     return broker ? [broker] : all.slice(0, 1)
@@ -119,9 +123,10 @@ export async function queryAll<Result>(
   const results = outcomes.flatMap((outcome) =>
     outcome.status === 'fulfilled' ? [outcome.value] : [],
   )
-  for (const [at, outcome] of outcomes.entries())
-    if (outcome.status === 'rejected' && (results.length === 0 || providers[at]?.isReady()))
-      throw outcome.reason
+  for (const [at, outcome] of outcomes.entries()) {
+    if (outcome.status === 'fulfilled') continue
+    if (results.length === 0 || providers[at]?.isReady()) throw outcome.reason
+  }
   return results
 }
 
@@ -134,17 +139,17 @@ const fingerprint = (entry: WorkEntry | undefined): string | undefined =>
  */
 async function compare(
   { kind, statuses }: KindNames,
-  { lender, one: { name, counts } }: NameSource,
+  { provider, one: { name, counts } }: NameSource,
   to: NameSource,
 ): Promise<boolean | undefined> {
   for (const { status } of statuses) {
     if (counts[status] === 0) continue
-    const [entry] = (await lender.work.list(kind, name, { status, limit: 1 })).entries
+    const [entry] = (await provider.work.list(kind, name, { status, limit: 1 })).entries
     if (entry === undefined) continue
     const read = async ({ work }: Provider) => fingerprint(await work.show(kind, name, entry.id))
-    const before = await read(lender)
-    const other = await read(to.lender)
-    const after = await read(lender)
+    const before = await read(provider)
+    const other = await read(to.provider)
+    const after = await read(provider)
     if (before !== undefined && before === after) return before === other
   }
   return undefined
@@ -170,8 +175,10 @@ function mergeNames(a: WorkName, b: WorkName): WorkName {
 function mergeHealth(a: WorkHealth, b: WorkHealth): WorkHealth {
   const isUnserved = ({ ready, workers }: WorkHealth): boolean =>
     ready > 0 && workers?.concurrency === 0
-  const [worse, better] =
-    (Number(isUnserved(b)) - Number(isUnserved(a)) || b.oldestMs - a.oldestMs) > 0 ? [b, a] : [a, b]
+  // A backlog without workers is the worse one, and otherwise the older one is.
+  const isSecondWorse = isUnserved(a) === isUnserved(b) ? b.oldestMs > a.oldestMs : isUnserved(b)
+  const worse = isSecondWorse ? b : a
+  const better = isSecondWorse ? a : b
   const sum = (period: 'recent' | 'earlier'): Outcomes => ({
     completed: a[period].completed + b[period].completed,
     failed: a[period].failed + b[period].failed,

@@ -59,9 +59,12 @@ function createSource(node: HoldfastNode, database: DatabaseStore): WorkSource {
       const [key = '', label = ''] = id.split(':')
       const knownMs = ageMs === undefined ? parseBranch({ key, label })?.startedAtMs : nowMs - ageMs
       const atMs = Math.floor(knownMs ?? firstSeen.get(id) ?? nowMs)
-      if (nowMs - atMs >= (knownMs === undefined ? watchMs : oldMs))
+      const isAgeKnown = knownMs !== undefined
+      const isOrphaned = nowMs - atMs >= (isAgeKnown ? oldMs : watchMs)
+      if (isOrphaned)
         entries.push({ kind: 'branch', name: xaName, id, status, atMs, summary: 'prepared' })
-      else isPartial ||= knownMs === undefined
+      // A branch that is still being watched may turn out to be an orphan.
+      else if (!isAgeKnown) isPartial = true
     }
     return { entries: entries.sort((a, b) => a.atMs - b.atMs), isPartial }
   }

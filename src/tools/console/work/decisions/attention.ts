@@ -1,6 +1,10 @@
 /**
  * Adds the statuses `abandoned`, `failing` and `old` to a source of decisions. They are not stored, so their counts and lists
  * come from a reading of all unfinished decisions. A decision has one status, in every list, search and page.
+ *
+ * A decision with an added status is "flagged". The source knows it by its busy status, such as `running`, so each method
+ * removes it from that status and shows it under the added one. Half messages have no busy status: their source knows only
+ * parked ones, and the flagged ones come from the reading alone.
  */
 
 import { requireOneOf } from '../../../../core/options/arguments.ts'
@@ -87,11 +91,11 @@ export function withAttention(source: DecisionSource, options: AttentionOptions)
     return { key: stored.key, atMs, entry }
   }
 
-  /** Newest first. */
+  /** The flagged decisions of a name, newest first: those of one added status, or of all. */
   const select = ({ open }: OpenDecisions, name: string, status?: string): Flagged[] =>
     open
       .filter((item) => item.name === name && isAdded(item.attention))
-      .filter(({ attention }) => attention === (status ?? attention))
+      .filter(({ attention }) => status === undefined || attention === status)
       .map(toFlagged)
       .sort(comparePointers)
 
@@ -181,8 +185,8 @@ export function withAttention(source: DecisionSource, options: AttentionOptions)
   /** The source does not know the added statuses, so a status that was shown is replaced with the revision that has it. */
   async function apply(name: string, selected: Selected, action: WorkAction, target: WorkTarget) {
     const { id, revision } = selected
-    if (!isAdded(revision) && (busy === undefined || revision !== busy.status))
-      return source.apply(name, selected, action, target)
+    const wasShownBusy = busy !== undefined && revision === busy.status
+    if (!isAdded(revision) && !wasShownBusy) return source.apply(name, selected, action, target)
     const detail = await show(name, id)
     if (detail === undefined) return gone
     if (detail.status !== revision) return changed(detail.status)
@@ -205,6 +209,7 @@ export function withAttention(source: DecisionSource, options: AttentionOptions)
     show,
     async act(name, action, target) {
       requireOneOf(`action on ${source.subject}`, action, source.actions)
+      // The action must not choose by an old reading, and the next page must show its effect.
       last = undefined
       return applyInBatches(target, {
         list: (query) => list(name, query),

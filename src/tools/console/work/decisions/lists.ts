@@ -24,7 +24,7 @@ import {
   parseCursor,
   parseKey,
 } from './entries.ts'
-import { createScan, type Scan, tryParseDecision } from './scan.ts'
+import { Scan, tryParseDecision } from './scan.ts'
 
 type StoredDecision = Decision<never, never>
 
@@ -55,8 +55,8 @@ export function createDecisionLists(
   families: readonly DecisionFamily[],
 ): DecisionLists {
   const failures = trackOutage(node, { task: "the console's scan of transactions and webhooks" })
-  const scans = families.map((family) =>
-    createScan({ runtime: node.runtime, records, family, outage: failures }),
+  const scans = families.map(
+    (family) => new Scan({ runtime: node.runtime, records, family, outage: failures }),
   )
   const familyIndex = (key: string): number =>
     families.findIndex(({ prefix }) => key.startsWith(prefix))
@@ -69,6 +69,7 @@ export function createDecisionLists(
     return record && tryParseDecision(record)
   }
 
+  /** Returns the decision if it still has the pointer's status and time. Otherwise it tells the scan where it belongs now. */
   async function readIfCurrent(
     { key, atMs }: Pointer,
     status: string,
@@ -84,6 +85,10 @@ export function createDecisionLists(
     return undefined
   }
 
+  /**
+   * Merges the pointers of the index and the scans, newest first, and checks them in concurrent batches. A batch is never
+   * larger than the room left in the page, so the cursor passes no decision that the page omits.
+   */
   async function list(name: string, query: WorkQuery): ReturnType<DecisionLists['list']> {
     const { status, fromMs = 0, limit } = query
     let cursor = parseCursor(query)
@@ -108,6 +113,7 @@ export function createDecisionLists(
     }
     for await (const pointer of pointers) {
       if (pointer.atMs < fromMs) break
+      // This also drops a pointer that several sources have.
       if (comparePointers(cursor, pointer) >= 0) continue
       seen += 1
       const isOverBudget = reads >= budget.reads || seen > budget.pointers

@@ -17,21 +17,6 @@ import type { Runtime } from '../../../../core/runtime/runtime.ts'
 import { sleep } from '../../../../core/runtime/sleep.ts'
 import { comparePointers, type DecisionFamily, type Pointer, parseKey } from './entries.ts'
 
-export interface Scan {
-  /** Reads a small store completely. For a large one, it starts a background scan if one is due. */
-  advance(): Promise<void>
-  /** Like `advance`, but waits until the store has been scanned once. */
-  complete(): Promise<void>
-  /** Returns the pointers, newest first. */
-  pointers(name: string, status: string): readonly Pointer[]
-  /** Returns a count only if the last scan fitted in one page. */
-  countOf(name: string, status: string): number | undefined
-  /** Adds a decision that was found by other means. */
-  add(key: string, listing: Listing): void
-  /** How many were read, until the first scan is complete. */
-  progress(): number | undefined
-}
-
 export interface ScanOptions {
   readonly runtime: Runtime
   readonly records: RecordStore
@@ -52,10 +37,9 @@ function addPointer(index: PointerIndex, key: string, { status, atMs }: Listing)
   const series = `${status}/${parseKey(key).name}`
   const pointers = index.get(series) ?? []
   pointers.push({ key, atMs: Math.floor(atMs) })
-  index.set(
-    series,
-    pointers.length < 2 * keptMax ? pointers : pointers.sort(comparePointers).slice(0, keptMax),
-  )
+  // Trimming only at twice the limit keeps sorting rare.
+  const isFull = pointers.length >= 2 * keptMax
+  index.set(series, isFull ? pointers.sort(comparePointers).slice(0, keptMax) : pointers)
 }
 
 /** @returns `undefined` for a record that this release cannot read. Its own page says why. */
@@ -68,92 +52,133 @@ export function tryParseDecision({ key, value }: StoredRecord): Decision<never, 
   }
 }
 
-export function createScan({ runtime, records, family, outage }: ScanOptions): Scan {
-  const { clock, timers } = runtime
-  const { prefix } = family
-  let last: PointerIndex | undefined
-  let building: PointerIndex = new Map()
-  let after = prefix
-  let count = 0
-  let isSmall = false
-  let spentMs = 0
-  let nextScanAtMs = 0
-  let requestedAtMs = 0
-  let starting: Promise<void> | undefined
-  /** A caller waits for the first scan, so that one takes no pauses. */
-  let isAwaited = false
-  let running: Promise<void> | undefined
+/** One reading of the store, from its first decision to its last. */
+interface Pass {
+  readonly index: PointerIndex
+  /** The last key that was read. `undefined` before the first page. */
+  after: string | undefined
+  count: number
+  /** Includes the pauses between pages. */
+  spentMs: number
+}
 
-  /** @returns whether more follows. */
-  async function readPage(): Promise<boolean> {
-    const page = await records.list(decisionSpace, { after, limit: pageSize })
-    const matches = page.filter(({ key }) => key.startsWith(prefix))
-    for (const decision of matches.map(tryParseDecision))
-      if (decision !== undefined) addPointer(building, decision.key, family.listingOf(decision))
-    count += matches.length
-    isSmall = count < pageSize
-    after = matches[pageSize - 1]?.key ?? prefix
-    if (after !== prefix) return true
-    nextScanAtMs = isSmall ? 0 : clock.monotonicMs() + pauseFactor * spentMs
-    last = building
-    building = new Map()
-    count = 0
-    spentMs = 0
-    return false
+const newPass = (): Pass => ({ index: new Map(), after: undefined, count: 0, spentMs: 0 })
+
+/**
+ * The request that begins a pass reads its first page. If more follows, a background loop reads the rest. The loop ends when
+ * no request has come for `idleMs`, and the next request continues the same pass.
+ */
+export class Scan {
+  readonly #options: ScanOptions
+  /** The result of the last complete pass. */
+  #last: PointerIndex | undefined
+  #pass = newPass()
+  /** Whether the store fits in one page. */
+  #isSmall = false
+  #nextPassAtMs = 0
+  #requestedAtMs = 0
+  /** The read of a first page, which concurrent requests share. */
+  #starting: Promise<void> | undefined
+  /** The background loop. */
+  #running: Promise<void> | undefined
+  /** A caller waits for the first pass, so that one takes no pauses. */
+  #isAwaited = false
+
+  constructor(options: ScanOptions) {
+    this.#options = options
   }
 
-  async function run(): Promise<void> {
-    for (let hasMore = true; hasMore && clock.monotonicMs() < requestedAtMs + idleMs; ) {
+  /** Reads a small store completely. For a large one, it starts a background pass if one is due. */
+  async advance(): Promise<void> {
+    this.#requestedAtMs = this.#options.runtime.clock.monotonicMs()
+    if (this.#running !== undefined || this.#requestedAtMs < this.#nextPassAtMs) return
+    this.#starting ??= this.#begin().finally(() => {
+      this.#starting = undefined
+    })
+    await this.#starting
+  }
+
+  /** Like `advance`, but waits until the store has been scanned once. */
+  async complete(): Promise<void> {
+    this.#isAwaited = true
+    do {
+      await this.advance()
+      // The loop's own pauses would not keep a command's process alive.
+      if (this.#last === undefined)
+        await Promise.race([this.#running, sleep(this.#options.runtime.timers, 100)])
+    } while (this.#last === undefined)
+    this.#isAwaited = false
+  }
+
+  /** Returns the pointers, newest first. One that both passes have found appears twice. */
+  pointers(name: string, status: string): readonly Pointer[] {
+    return [this.#last, this.#pass.index]
+      .flatMap((index) => index?.get(`${status}/${name}`) ?? [])
+      .sort(comparePointers)
+  }
+
+  /** Returns a count only if the store fits in one page. */
+  countOf(name: string, status: string): number | undefined {
+    return this.#isSmall ? (this.#last?.get(`${status}/${name}`)?.length ?? 0) : undefined
+  }
+
+  /** Adds a decision that was found by other means. */
+  add(key: string, listing: Listing): void {
+    if (!this.#isSmall) addPointer(this.#last ?? this.#pass.index, key, listing)
+  }
+
+  /** How many decisions were read, until the first pass is complete. */
+  progress(): number | undefined {
+    return this.#last === undefined ? this.#pass.count : undefined
+  }
+
+  async #begin(): Promise<void> {
+    if (this.#pass.after === undefined) {
+      const hasMore = await this.#readPage()
+      if (!hasMore) return
+    }
+    this.#running = this.#readRest()
+    void this.#running
+      .catch((error: unknown) => {
+        if (!isHoldfastError(error) || error.code !== 'closed') this.#options.outage.failed(error)
+      })
+      .finally(() => {
+        this.#running = undefined
+      })
+  }
+
+  async #readRest(): Promise<void> {
+    const { clock, timers } = this.#options.runtime
+    while (clock.monotonicMs() < this.#requestedAtMs + idleMs) {
       const beganMs = clock.monotonicMs()
-      hasMore = await readPage()
-      outage.recovered()
+      const hasMore = await this.#readPage()
+      this.#options.outage.recovered()
       const tookMs = clock.monotonicMs() - beganMs
-      spentMs += 2 * tookMs
-      if (hasMore && !isAwaited) await sleep(timers, tookMs, { background: true })
+      this.#pass.spentMs += 2 * tookMs
+      if (!hasMore) return
+      if (!this.#isAwaited) await sleep(timers, tookMs, { background: true })
     }
   }
 
-  async function begin(): Promise<void> {
-    if (after === prefix && !(await readPage())) return
-    running = run()
-    void running
-      .catch((error: unknown) => {
-        if (!isHoldfastError(error) || error.code !== 'closed') outage.failed(error)
-      })
-      .finally(() => {
-        running = undefined
-      })
-  }
+  /** @returns whether more follows. Otherwise the pass has become the last complete one. */
+  async #readPage(): Promise<boolean> {
+    const { runtime, records, family } = this.#options
+    const pass = this.#pass
+    const after = pass.after ?? family.prefix
+    const page = await records.list(decisionSpace, { after, limit: pageSize })
+    const matches = page.filter(({ key }) => key.startsWith(family.prefix))
+    for (const decision of matches.map(tryParseDecision))
+      if (decision !== undefined) addPointer(pass.index, decision.key, family.listingOf(decision))
+    pass.count += matches.length
+    pass.after = matches[pageSize - 1]?.key
+    this.#isSmall = pass.count < pageSize
+    if (pass.after !== undefined) return true
 
-  async function advance(): Promise<void> {
-    requestedAtMs = clock.monotonicMs()
-    if (running !== undefined || requestedAtMs < nextScanAtMs) return
-    starting ??= begin().finally(() => {
-      starting = undefined
-    })
-    await starting
-  }
-
-  return {
-    advance,
-    async complete() {
-      isAwaited = true
-      do {
-        await advance()
-        // The scan's own pauses would not keep a command's process alive.
-        if (last === undefined) await Promise.race([running, sleep(timers, 100)])
-      } while (last === undefined)
-      isAwaited = false
-    },
-    pointers: (name, status) =>
-      [last, building]
-        .flatMap((index) => index?.get(`${status}/${name}`) ?? [])
-        .sort(comparePointers),
-    countOf: (name, status) =>
-      isSmall ? (last?.get(`${status}/${name}`)?.length ?? 0) : undefined,
-    add(key, listing) {
-      if (!isSmall) addPointer(last ?? building, key, listing)
-    },
-    progress: () => (last === undefined ? count : undefined),
+    this.#nextPassAtMs = this.#isSmall
+      ? 0
+      : runtime.clock.monotonicMs() + pauseFactor * pass.spentMs
+    this.#last = pass.index
+    this.#pass = newPass()
+    return false
   }
 }

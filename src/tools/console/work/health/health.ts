@@ -46,14 +46,17 @@ export function createHealthReader(node: HoldfastNode): (store: JobStore) => Pro
     return history
   }
 
+  /** Records the backlog, and returns its earlier sizes, which show whether it is growing. */
   function sampleBacklog(name: string, ready: number): BacklogSample[] {
     const nowMs = Math.floor(clock.monotonicMs())
     const recent = (samples.get(name) ?? []).filter(({ atMs }) => nowMs - atMs <= sampling.keptMs)
+    if (ready === 0) {
+      samples.set(name, [])
+      return []
+    }
     const isDue = recent.every(({ atMs }) => nowMs - atMs >= sampling.everyMs)
-    samples.set(name, ready === 0 ? [] : isDue ? [...recent, { atMs: nowMs, ready }] : recent)
-    return ready === 0
-      ? []
-      : recent.map((sample) => ({ agoMs: nowMs - sample.atMs, ready: sample.ready }))
+    samples.set(name, isDue ? [...recent, { atMs: nowMs, ready }] : recent)
+    return recent.map((sample) => ({ agoMs: nowMs - sample.atMs, ready: sample.ready }))
   }
 
   return async (store) => {

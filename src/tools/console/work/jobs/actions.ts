@@ -97,6 +97,7 @@ const sharedCommands: Partial<Record<WorkAction, Command>> = {
     (await client.write({ id, from: ['delayed'], move: { to: 'promote' } })).outcome === 'applied',
 }
 
+/** A run that refuses the repair is an error if the operator named it, and is skipped if a filter matched it. */
 const toRepairCommand =
   (repair: typeof retryRun): Command =>
   (client, { id }, { filter }) =>
@@ -206,6 +207,7 @@ export async function applyAction(
     if (!inferred.keyIds.includes(keyId)) requireSameEncryption(node, inferred, true)
   }
 
+  /** A client applies its own retention when it ends a job, so each stored retention needs a client. */
   function getClient(job: StoredJob): JobClient {
     const { retainMs, retainFailedMs } = parseMeta(job.meta)
     const retention = {
@@ -222,8 +224,11 @@ export async function applyAction(
   try {
     return await applyEach(jobs, async (job) => {
       const client = getClient(job)
-      if (action !== 'run-now' && (action !== 'discard' || job.state === 'reporting'))
-        await requireSecret(client, job)
+      // The discard of a child that is still reporting writes its result to the parent.
+      const isPlainDiscard = action === 'discard' && job.state !== 'reporting'
+      const writesNoValue = action === 'run-now' || isPlainDiscard
+      if (!writesNoValue) await requireSecret(client, job)
+      // If the operator chose the job by its status, the command may write only while the job still has it.
       const isPinned = (target.filter ?? target.revisions) !== undefined
       const result = await command(
         isPinned ? pinStatus(client, job) : client,

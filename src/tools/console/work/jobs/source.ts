@@ -58,6 +58,7 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
     const { statuses: byStatus, oldestMs } = counts
     const health = await getHealth(context, counts)
     const count = (status: string): number => byStatus[status as StoredStatus] ?? 0
+    // The ready jobs that neither wait nor have lost their lease are stored as delayed, although their time has come.
     const pastDue = Math.max(0, health.ready - count('waiting') - health.expired)
     const overdue = oldestMs > overdueMs ? pastDue : 0
     return {
@@ -135,7 +136,9 @@ export function createJobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       if (context === undefined)
         throw new InvalidArgumentError(`the store has no ${kind} named "${name}"`)
       requireAction(kind, action, target)
-      if (action === 'pause' || (action === 'resume' && !(target.ids ?? target.filter))) {
+      // With ids or a filter, `resume` continues failed runs. Without them, it ends the pause of the name.
+      const hasEntries = target.ids !== undefined || target.filter !== undefined
+      if (action === 'pause' || (action === 'resume' && !hasEntries)) {
         await context.store.pause(name, action === 'pause')
         node.observer.event(action === 'pause' ? 'jobsPaused' : 'jobsResumed', { kind, name })
         return { applied: 1, skipped: 0 }

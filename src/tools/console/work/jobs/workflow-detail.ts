@@ -71,7 +71,7 @@ export async function readWorkflowDetail(
     const difference = parked && toDifference(parked)
     const version = findMissingVersion(snapshot, name, job, history.version)
     const failure = error && formatFailure(error)
-    // Such a step is shown open, with this stack.
+    // The timeline shows a failed or parked step with its stack, so the run does not repeat that stack.
     const isInTimeline = timeline.some(
       ({ status, attemptList }) =>
         (status === 'failed' || status === 'parked') &&
@@ -117,8 +117,9 @@ export async function readWorkflowDetail(
       ].filter((note) => note !== false),
     }
   } catch (error) {
-    const [actions, notes] = [allowedActions('workflow', job), [unreadableText(error)]]
-    return { ...base, actions, values: decodeValues(context, job), notes }
+    // A run whose journal cannot be decoded is still shown, so that the operator can end it.
+    const actions = allowedActions('workflow', job)
+    return { ...base, actions, values: decodeValues(context, job), notes: [unreadableText(error)] }
   }
 }
 
@@ -144,13 +145,15 @@ function toDifference({ expected, got, reason }: ParkedEntry): RunDifference | u
 
 function allowedRunActions(job: StoredJob, history: History): readonly WorkAction[] {
   const mayCancel = history.stop === undefined && !history.isPastPivot
-  const actions = allowedActions('workflow', job).filter(
-    (action) =>
-      (action !== 'cancel' || mayCancel) && (action !== 'resume' || !history.hasCompensations),
-  )
+  const actions = allowedActions('workflow', job).filter((action) => {
+    if (action === 'cancel') return mayCancel
+    if (action === 'resume') return !history.hasCompensations
+    return true
+  })
   if (job.status !== 'parked') return actions
-  actions.splice(actions.indexOf('force'), 1)
-  if (history.parked?.keys[0] !== undefined) actions.push('skip')
-  if (isParkedAtPivot(history)) actions.push('roll-back')
-  return [...actions, 'force']
+  const repairs: WorkAction[] = []
+  if (history.parked?.keys[0] !== undefined) repairs.push('skip')
+  if (isParkedAtPivot(history)) repairs.push('roll-back')
+  // Forcing is the last resort, so its button comes last.
+  return [...actions.filter((action) => action !== 'force'), ...repairs, 'force']
 }

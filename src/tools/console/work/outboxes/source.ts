@@ -1,6 +1,9 @@
 /**
  * The rows of transactional outboxes in the node's `database`. A row is deleted when it has been relayed, so a healthy
  * outbox has few or none.
+ *
+ * The table stores no status. A row with a reason is `dead`, and is stored under the outbox `NAME.dead`. Any other row is
+ * `waiting` or `stuck`, by its age. Several rows can have one id, so a revision includes the row's sequence number.
  */
 
 import { InvalidArgumentError, isHoldfastError } from '../../../../core/errors/errors.ts'
@@ -22,6 +25,7 @@ import { applied, changed, isVerdict, pickShown, skipped, type Verdict } from '.
 import { findStore } from '../stores.ts'
 import type {
   Selected,
+  WorkAction,
   WorkActResult,
   WorkDetail,
   WorkEntry,
@@ -47,13 +51,9 @@ const stuckAfterMs = 60_000
 
 export async function openOutboxSource(node: HoldfastNode): Promise<WorkSource> {
   const database = await findStore(node, 'database')
-  return database === undefined
-    ? emptySource(statuses)
-    : withNamespaceFilter(
-        node,
-        'outbox',
-        createSource(node, database, createOutboxTable(database, node.namespace)),
-      )
+  if (database === undefined) return emptySource(statuses)
+  const source = createSource(node, database, createOutboxTable(database, node.namespace))
+  return withNamespaceFilter(node, 'outbox', source)
 }
 
 function decryptReason(
@@ -61,19 +61,22 @@ function decryptReason(
   name: string,
   { reason }: OutboxRow,
 ): string | undefined {
+  if (reason === null) return undefined
   try {
-    return reason === null
-      ? undefined
-      : encryption.decrypt(reason, ['reason', `${namespace}/${name}`])
+    return encryption.decrypt(reason, ['reason', `${namespace}/${name}`])
   } catch (error) {
     if (isHoldfastError(error)) return `The reason cannot be read: ${error.message}`
     throw error
   }
 }
 
+function statusOf(row: OutboxRow, nowMs: number): 'dead' | 'stuck' | 'waiting' {
+  if (row.reason !== null) return 'dead'
+  return row.at < nowMs - stuckAfterMs ? 'stuck' : 'waiting'
+}
+
 function toEntry(node: HoldfastNode, name: string, row: OutboxRow): WorkEntry {
-  const isOld = row.at < node.runtime.clock.wallMs() - stuckAfterMs
-  const status = row.reason !== null ? 'dead' : isOld ? 'stuck' : 'waiting'
+  const status = statusOf(row, node.runtime.clock.wallMs())
   const error = decryptReason(node, name, row)?.split('\n')[0]
   return {
     kind: 'outbox',
@@ -95,10 +98,11 @@ function toDetail(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail 
   const decrypt = (): StoredMessage =>
     JSON.parse(node.encryption.decrypt(message, ['outbox', name, target, id]))
   const queue = /^queue\/(.+)$/s.exec(target)?.[1]
+  const isDead = entry.status === 'dead'
   const stuckNote = `It has not been relayed. Check that a started process defines the outbox and ${target}, and look for outboxRelayFailed in its log.`
   return {
     ...entry,
-    actions: entry.status === 'dead' ? ['retry', 'discard'] : [],
+    actions: isDead ? ['retry', 'discard'] : [],
     facts: [
       { label: 'Written', atMs: at },
       {
@@ -111,17 +115,16 @@ function toDetail(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail 
       { label: 'Payload', value: toWorkValue(() => payloadOf(decrypt())) },
       { label: 'Options', value: toWorkValue(() => decrypt().options) },
     ],
-    attemptList:
-      entry.status === 'dead'
-        ? [{ status: 'failed', error: entry.error, stack: decryptReason(node, name, row) }]
-        : [],
+    attemptList: isDead
+      ? [{ status: 'failed', error: entry.error, stack: decryptReason(node, name, row) }]
+      : [],
     notes: entry.status === 'stuck' ? [stuckNote] : [],
   }
 }
 
 function createSource(node: HoldfastNode, database: DatabaseStore, table: OutboxTable): WorkSource {
   const { clock } = node.runtime
-  const relays = trackRelays(node, database)
+  const relays = new Relays(node, database)
 
   function toRowFilter(
     name: string,
@@ -129,11 +132,9 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
   ): RowFilter {
     const cutoffMs = Math.ceil(clock.wallMs() - stuckAfterMs)
     if (status === 'dead') return { name, isDead: true, fromMs, toMs }
-    const times =
-      status === 'stuck'
-        ? { fromMs, toMs: Math.min(toMs, cutoffMs - 1) }
-        : { fromMs: Math.max(fromMs, cutoffMs), toMs }
-    return { name, isDead: false, ...times }
+    if (status === 'stuck')
+      return { name, isDead: false, fromMs, toMs: Math.min(toMs, cutoffMs - 1) }
+    return { name, isDead: false, fromMs: Math.max(fromMs, cutoffMs), toMs }
   }
 
   async function describeOutbox(name: string): Promise<WorkName> {
@@ -141,20 +142,15 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
     for (const { status } of statuses)
       counts[status] = await table.count(toRowFilter(name, { status }))
     const [oldest] = await table.page({ name, isDead: false }, 0, 1)
-    const age =
-      oldest === undefined
-        ? []
-        : [{ label: 'Oldest', durationMs: Math.max(0, clock.wallMs() - oldest.at) }]
+    const facts: WorkFact[] = []
+    if (oldest !== undefined)
+      facts.push({ label: 'Oldest', durationMs: Math.max(0, clock.wallMs() - oldest.at) })
+    facts.push(...(await relays.readFacts(name)))
     const isPartial = Object.values(counts).includes(countedMax)
-    return {
-      name,
-      counts,
-      isPartial,
-      actions: [],
-      facts: [...age, ...(await relays.readFacts(name))],
-    }
+    return { name, counts, isPartial, actions: [], facts }
   }
 
+  /** The cursor is the sequence number of the last row of the previous page. */
   async function list(name: string, query: WorkQuery, isNewestFirst = false): Promise<WorkPage> {
     const { after = isNewestFirst ? '9'.repeat(15) : '0', limit } = query
     if (!/^\d{1,15}$/.test(after))
@@ -173,6 +169,44 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
     ...(await table.findByIds({ name, isDead: true }, [id], hasMessages)),
     ...(await table.findByIds({ name, isDead: false }, [id], hasMessages)),
   ]
+
+  /** Retries or discards a batch of dead rows. */
+  async function applyBatch(
+    name: string,
+    action: WorkAction,
+    batch: readonly Selected[],
+  ): Promise<WorkActResult> {
+    const path = `${node.namespace}/${name}`
+    const ids = batch.map(({ id }) => id)
+    const rows = await table.findByIds({ name, isDead: true }, ids)
+    const candidates = rows.map((row) => ({ ...toEntry(node, name, row), row }))
+    const picks = batch.map((selected) => {
+      const ofId = candidates.filter(({ id }) => id === selected.id)
+      const picked =
+        ofId.length > 0 ? pickShown(selected, ofId) : skipped('it is not a dead letter')
+      return { id: selected.id, picked, seq: isVerdict(picked) ? 0 : Number(picked.row.seq) }
+    })
+    // A retry goes oldest first, so that the relay sees the rows of a key in order. A discard goes newest first, or the
+    // relay would send a row that waits behind a discarded one.
+    picks.sort((a, b) => (action === 'retry' ? a.seq - b.seq : b.seq - a.seq))
+
+    async function applyTo(row: OutboxRow): Promise<Verdict> {
+      const statement =
+        action === 'retry'
+          ? moveRow(database.dialect, `${path}.dead`, path, row, null)
+          : deleteRows(database.dialect, `${path}.dead`, [row])
+      return (await database.run(statement)).changed > 0 ? applied : changed()
+    }
+
+    // `applyEach` is concurrent. The chain keeps the order, and leaves the rows after a failure untouched.
+    let previous: Promise<Verdict> = Promise.resolve(applied)
+    const result = await applyEach(picks, ({ picked }) => {
+      previous = previous.then(() => (isVerdict(picked) ? picked : applyTo(picked.row)))
+      return previous
+    })
+    database.notify(path)
+    return result
+  }
 
   return {
     statuses,
@@ -197,85 +231,61 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
     },
     async act(name, action, target) {
       requireOneOf('action on an outbox', action, ['retry', 'discard'])
-      const path = `${node.namespace}/${name}`
-      const statementFor = (row: OutboxRow) =>
-        action === 'retry'
-          ? moveRow(database.dialect, `${path}.dead`, path, row, null)
-          : deleteRows(database.dialect, `${path}.dead`, [row])
-      async function apply(batch: readonly Selected[]): Promise<WorkActResult> {
-        const rows = await table.findByIds(
-          { name, isDead: true },
-          batch.map(({ id }) => id),
-        )
-        const candidates = rows.map((row) => ({ ...toEntry(node, name, row), row }))
-        const picks = batch.map((selected) => {
-          const ofId = candidates.filter(({ id }) => id === selected.id)
-          const picked =
-            ofId.length > 0 ? pickShown(selected, ofId) : skipped('it is not a dead letter')
-          return { id: selected.id, picked, seq: isVerdict(picked) ? 0 : Number(picked.row.seq) }
-        })
-        // One at a time, so that the relay sees the rows of a key in order. A discard goes newest first, or the relay would
-        // send a row that waits behind a discarded one.
-        picks.sort((a, b) => (action === 'retry' ? a.seq - b.seq : b.seq - a.seq))
-        let previous: Promise<Verdict> = Promise.resolve(applied)
-        const result = await applyEach(picks, ({ picked }) => {
-          previous = previous.then(async () => {
-            if (isVerdict(picked)) return picked
-            return (await database.run(statementFor(picked.row))).changed > 0 ? applied : changed()
-          })
-          return previous
-        })
-        database.notify(path)
-        return result
-      }
       return applyInBatches(target, {
         list: (query) => list(name, query, action === 'discard'),
-        apply,
+        apply: (batch) => applyBatch(name, action, batch),
       })
     },
   }
 }
 
-interface Relays {
-  /** Call it before `readFacts`. */
-  names(): Promise<readonly string[]>
-  readFacts(name: string): Promise<readonly WorkFact[]>
-}
-
 /** Listing leases makes the engine scan all lease names. */
 const listEveryMs = 30_000
 const pagesMax = 20
+const namesMax = 1_000
 
-/** The running relays of outboxes, by their leases. They make an outbox without rows visible. */
-function trackRelays(node: HoldfastNode, database: DatabaseStore): Relays {
-  const { clock } = node.runtime
-  const seenNames = new Set<string>()
-  let prefix: string | undefined
-  let listAtMs = 0
-  let after: string | undefined
+/** Finds the running relays of outboxes by their leases. They make an outbox without rows visible. */
+class Relays {
+  readonly #node: HoldfastNode
+  readonly #database: DatabaseStore
+  /** A name stays listed after its relay has stopped. */
+  readonly #seenNames = new Set<string>()
+  /** What the names of this database's relay leases start with, as `names` has last found it. */
+  #prefix: string | undefined
+  /** The cursor of a listing that took more than `pagesMax` pages. The next call continues there. */
+  #after: string | undefined
+  #nextListAtMs = 0
 
-  async function listLeases(prefix: string): Promise<void> {
-    const inspection = (await findStore(node, 'leases'))?.inspection
-    if (inspection === undefined) return
-    for (let page = 0; page < pagesMax && clock.monotonicMs() >= listAtMs; page += 1) {
-      const { names, next } = await inspection.list(prefix, after === undefined ? {} : { after })
-      for (const name of names) if (seenNames.size < 1_000) seenNames.add(name.slice(prefix.length))
-      after = next
-      if (next === undefined) listAtMs = clock.monotonicMs() + listEveryMs
-    }
+  constructor(node: HoldfastNode, database: DatabaseStore) {
+    this.#node = node
+    this.#database = database
   }
 
-  return {
-    async names() {
-      prefix = await findLeasePrefix(node, database)
-      if (prefix !== undefined) await listLeases(prefix)
-      return [...seenNames]
-    },
-    async readFacts(name) {
-      const leases = await findStore(node, 'leases')
-      if (leases === undefined) return []
-      const holders = prefix === undefined ? [] : await leases.read(prefix + name)
-      return [{ label: 'Relay', text: holders.length > 0 ? 'running' : 'none' }]
-    },
+  async names(): Promise<readonly string[]> {
+    this.#prefix = await findLeasePrefix(this.#node, this.#database)
+    if (this.#prefix !== undefined) await this.#listLeases(this.#prefix)
+    return [...this.#seenNames]
+  }
+
+  /** Call `names` first. */
+  async readFacts(name: string): Promise<readonly WorkFact[]> {
+    const leases = await findStore(this.#node, 'leases')
+    if (leases === undefined) return []
+    const holders = this.#prefix === undefined ? [] : await leases.read(this.#prefix + name)
+    return [{ label: 'Relay', text: holders.length > 0 ? 'running' : 'none' }]
+  }
+
+  async #listLeases(prefix: string): Promise<void> {
+    const { clock } = this.#node.runtime
+    const inspection = (await findStore(this.#node, 'leases'))?.inspection
+    if (inspection === undefined) return
+    for (let page = 0; page < pagesMax && clock.monotonicMs() >= this.#nextListAtMs; page += 1) {
+      const after = this.#after
+      const { names, next } = await inspection.list(prefix, after === undefined ? {} : { after })
+      for (const name of names)
+        if (this.#seenNames.size < namesMax) this.#seenNames.add(name.slice(prefix.length))
+      this.#after = next
+      if (next === undefined) this.#nextListAtMs = clock.monotonicMs() + listEveryMs
+    }
   }
 }

@@ -1,6 +1,9 @@
 /**
  * The true status of a run's open calls. The journal says only that a call has not ended; whether anything works on it
  * follows from the row of the run, and for a child from the child's row.
+ *
+ * `readSnapshot` reads the rows, and all else is pure. `rowStatus` judges a job or run as a whole, and `callStatus` one open
+ * call. `deriveActivity` chooses the call that best explains what a run is doing.
  */
 
 import type { JobName, JobStore } from '../../../../core/ports/jobs/job-store.ts'
@@ -82,19 +85,19 @@ export function listOpenCalls(history: History, run: StoredJob): CallRecord[] {
 
 export function findLastEnded({ records }: History): RunPosition['last'] {
   let last: CallRecord | undefined
-  for (const record of records.values())
-    if (record.end !== undefined && record.kind !== 'begin' && record.lastAt > (last?.lastAt ?? -1))
-      last = record
+  for (const record of records.values()) {
+    if (record.end === undefined || record.kind === 'begin') continue
+    if (last === undefined || record.lastAt > last.lastAt) last = record
+  }
   return last && { key: last.key, endedAtMs: last.endedAtMs }
 }
 
 export function describeCall(key: string): { readonly type: string; readonly label: string } {
   const { kind, name, number, isUndo } = parseCallKey(key)
   const isNamed = kind === 'step' || kind === 'child' || kind === 'sleep' || kind === 'exclusive'
-  return {
-    type: isUndo ? 'compensation' : isNamed ? kind : 'wait',
-    label: number === 1 ? name : `${name} #${number}`,
-  }
+  const label = number === 1 ? name : `${name} #${number}`
+  if (isUndo) return { type: 'compensation', label }
+  return { type: isNamed ? kind : 'wait', label }
 }
 
 export const childLink = (
@@ -124,7 +127,8 @@ export function findMissingVersion(
   const isKnown = versions.some((supported) =>
     isRun ? supported === version : supported >= version,
   )
-  return hasEnded(job.status) || versions.length === 0 || isKnown ? undefined : version
+  const hasWorkers = versions.length > 0
+  return hasWorkers && !isKnown && !hasEnded(job.status) ? version : undefined
 }
 
 /** Why no worker would take the job or run if it were due, as a clause. */
@@ -147,6 +151,7 @@ export const isCancelPending = ({ stop }: History, { status }: StoredJob): boole
 function rowStatus(snapshot: StoreSnapshot, name: string, job: StoredJob): LiveStatus {
   const { state, status, changedAtMs: sinceMs } = job
   if (hasEnded(status) || status === 'parked') return { status, sinceMs }
+  // A worker that lacks the version postpones the job, which then looks delayed although nothing will run it.
   const wasSkipped = status === 'delayed' && job.startedAtMs !== undefined
   const isSoonDue =
     wasSkipped || (state !== 'running' && job.dueAtMs < snapshot.nowMs + skipDelayMs)
@@ -165,7 +170,8 @@ function childStatus(snapshot: StoreSnapshot, child: Child, startedAtMs: number)
   const job = snapshot.children.get(childKey(child))
   if (job !== undefined) return rowStatus(snapshot, child.name, job)
   const isGone = snapshot.children.has(childKey(child)) && startedAtMs < snapshot.nowMs - startingMs
-  return { status: isGone ? 'gone' : 'pending', sinceMs: isGone ? undefined : startedAtMs }
+  if (isGone) return { status: 'gone', sinceMs: undefined }
+  return { status: 'pending', sinceMs: startedAtMs }
 }
 
 export function callStatus(
@@ -178,12 +184,15 @@ export function callStatus(
   if (child !== undefined) return childStatus(snapshot, child, startedAtMs)
   const { nowMs } = snapshot
   const isLeased = run.state === 'running' && !isDue(run, nowMs)
-  const failedAtMs = errors.at(-1)?.endedAtMs
-  if (!isWork && (isLeased || run.status === 'parked' || (dueAtMs ?? neverMs) > nowMs - graceMs))
+  const isParked = run.status === 'parked'
+  // A sleep or a wait needs no worker until its time is over.
+  const isOverdue = dueAtMs !== undefined && dueAtMs <= nowMs - graceMs
+  if (!isWork && (isLeased || isParked || !isOverdue))
     return { status: 'waiting', sinceMs: startedAtMs, dueAtMs }
-  if (run.status === 'parked') return { status: 'parked', sinceMs: run.changedAtMs }
-  if (dueAtMs !== undefined && dueAtMs > nowMs - (isLeased ? 0 : graceMs))
-    return { status: 'retrying', sinceMs: failedAtMs, dueAtMs }
+  if (isParked) return { status: 'parked', sinceMs: run.changedAtMs }
+  // The due time of a step is that of its next attempt. A worker that has the run begins it at once.
+  const isBackingOff = dueAtMs !== undefined && dueAtMs > nowMs - (isLeased ? 0 : graceMs)
+  if (isBackingOff) return { status: 'retrying', sinceMs: errors.at(-1)?.endedAtMs, dueAtMs }
   if (isLeased) return { status: 'running', sinceMs: dueAtMs ?? startedAtMs }
   return stalledStatus(snapshot, name, dueAtMs ?? Math.min(run.dueAtMs, nowMs))
 }

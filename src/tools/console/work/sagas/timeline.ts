@@ -37,6 +37,7 @@ function toAttempt(
   }
 }
 
+/** Consecutive attempts with one stack store it only in the last of them. The earlier ones have `hasNextStack`. */
 function toAttempts(
   failed: readonly FailedAttempt[] = [],
 ): (WorkAttempt & Pick<FailedAttempt, 'phase'>)[] {
@@ -76,10 +77,13 @@ function forwardError(step: StepState, { cause }: TimelineContext): StepError | 
   return { code: 'refused', message: cause.reason, outcome: 'not-applied' }
 }
 
+/** Once compensation has begun, the stored status describes the compensation, so the step's own end is inferred. */
 function forwardStatus(step: StepState, { isOver, parkedAt }: TimelineContext): string {
   const { name, status, attempts, error, undoAttempts } = step
-  if (undoAttempts !== undefined)
-    return 'result' in step || step.doubt === undefined ? 'completed' : 'in-doubt'
+  if (undoAttempts !== undefined) {
+    const isInDoubt = step.doubt !== undefined && !('result' in step)
+    return isInDoubt ? 'in-doubt' : 'completed'
+  }
   if (status === 'done') return 'completed'
   if (status === 'failed') return error?.code === 'refused' ? 'refused' : 'failed'
   if (status !== 'waiting') return status

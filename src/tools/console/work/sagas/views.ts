@@ -1,5 +1,6 @@
 /**
- * Stored sagas, commits and choreographies as entries and details.
+ * Stored sagas, commits and choreographies as entries and details. Each of the three families reduces its own state to a
+ * `Description`, and `toEntry` and `toDetail` are the same for all.
  */
 
 import type { End } from '../../../../core/ports/durable.ts'
@@ -55,6 +56,7 @@ interface TransactionFamily extends DecisionFamily {
 function describeSaga({ state, epoch, outcome }: StoredSaga): Description {
   const parked = parkedOf(state, epoch)
   const isOver = outcome !== undefined || state?.direction === 'back'
+  // The shape has a letter for each step, and `p` marks the pivot.
   const pivot = state?.steps[state.shape?.indexOf('p') ?? -1]
   const rollBack = state !== null && isParkedAtPivot(state) ? (['roll-back'] as const) : []
   return {
@@ -142,22 +144,32 @@ function flagsOf(stored: StoredDecision): string[] {
   return isForced ? ['forced'] : listRequested(stored).map((kind) => `${kind}-requested`)
 }
 
+/** The step that best explains where a transaction is, or why it has rolled back. */
+function findCurrentStep(timeline: readonly WorkStep[], parkedStep?: string): WorkStep | undefined {
+  return (
+    timeline.findLast(({ label }) => label === parkedStep) ??
+    timeline.findLast(({ status }) => status === 'retrying') ??
+    timeline.findLast(({ status }) => ['running', 'waiting', 'failed', 'refused'].includes(status))
+  )
+}
+
+function summarize(status: string, view: TransactionView, current?: WorkStep): string | undefined {
+  if (status === 'discarded') return `was ${view.end?.status}`
+  if (status === 'committed') return undefined
+  const parts: string[] = []
+  if (view.status !== 'ended' && view.decision) parts.push(`decision: ${view.decision}`)
+  if (current !== undefined) parts.push(`at ${current.type} ${current.label}`)
+  return parts.join(', ') || undefined
+}
+
 export function toEntry(stored: StoredDecision): WorkEntry {
   const family = familyOf(stored)
   const view = toTransactionView(stored)
   const { status, atMs } = family.listingOf(stored)
   const { timeline } = family.describe(stored)
-  const parkedStep = status === 'parked' && Object(stored.state).parked?.step
-  const current =
-    timeline.findLast(({ label }) => label === parkedStep) ??
-    timeline.findLast((step) => step.status === 'retrying') ??
-    timeline.findLast((step) => ['running', 'waiting', 'failed', 'refused'].includes(step.status))
-  const at = current && `at ${current.type} ${current.label}`
-  const isDiscarded = status === 'discarded'
-  const decision = view.status !== 'ended' && view.decision && `decision: ${view.decision}`
-  const progress = status === 'committed' ? '' : [decision, at].filter(Boolean).join(', ')
-  const summary = isDiscarded ? `was ${view.end?.status}` : progress || undefined
-  const error = isDiscarded ? undefined : reasonOf(view)?.split('\n')[0]
+  const parkedStep = status === 'parked' ? Object(stored.state).parked?.step : undefined
+  const summary = summarize(status, view, findCurrentStep(timeline, parkedStep))
+  const error = status === 'discarded' ? undefined : reasonOf(view)?.split('\n')[0]
   return {
     kind: 'saga',
     name: view.name,

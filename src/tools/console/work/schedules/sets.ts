@@ -76,11 +76,6 @@ export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet)
   const readJob = async (id: string) =>
     (await (await findStore(node, 'jobs'))?.get(to.name, [id]))?.[0]
 
-  const lastRunFacts = (job: StoredJob | undefined): WorkFact[] =>
-    job === undefined
-      ? []
-      : [{ label: 'Its status', text: job.status, link: { ...to, id: job.id } }]
-
   const explainWait = (last: StoredJob | undefined): string =>
     last === undefined || hasEnded(last.status) || overlap === 'allow'
       ? needsProcess
@@ -108,24 +103,25 @@ export function createSetGroup(node: HoldfastNode, name: string, set: StoredSet)
       const row = read(record, nowMs)
       const { stored, times } = row
       const entry = withFailure(row, await readFailures([stored]))
-      const { lastId, group, priority, input, version } = stored
+      const { timing, lastId, group, priority, input, version } = stored
       const last = lastId === undefined ? undefined : await readJob(lastId)
+      const all: WorkFact[] = [...facts]
+      if (lastId !== undefined) all.push({ label: 'Last run', atMs: entry.atMs })
+      if (last !== undefined)
+        all.push({ label: 'Its status', text: last.status, link: { ...to, id: last.id } })
+      all.push(
+        ...timeFacts(entry, times, 'cron' in timing ? timing.timeZone : undefined),
+        ...boundFacts(timing),
+        { label: 'Missed runs', text: missed },
+        { label: 'Overlap', text: overlap },
+      )
+      if (group !== undefined) all.push({ label: 'Group', text: group })
+      if (priority !== undefined) all.push({ label: 'Priority', text: String(priority) })
+      if (version !== undefined) all.push({ label: 'Input version', text: String(version) })
       return {
         ...entry,
         actions: allowedActions(entry),
-        facts: [
-          ...facts,
-          ...(lastId === undefined
-            ? []
-            : [{ label: 'Last run', atMs: entry.atMs }, ...lastRunFacts(last)]),
-          ...timeFacts(entry, times, 'cron' in stored.timing ? stored.timing.timeZone : undefined),
-          ...boundFacts(stored.timing),
-          { label: 'Missed runs', text: missed },
-          { label: 'Overlap', text: overlap },
-          ...(group === undefined ? [] : [{ label: 'Group', text: group }]),
-          ...(priority === undefined ? [] : [{ label: 'Priority', text: String(priority) }]),
-          ...(version === undefined ? [] : [{ label: 'Input version', text: String(version) }]),
-        ],
+        facts: all,
         values: labelValue('Input', () => decodeValue(input)),
         notes: [
           ...(entry.error ? [`Failing: ${entry.error}`] : []),
@@ -189,6 +185,7 @@ function createFailureReader(
       const status = jobs.get(lastId)?.status
       return status === undefined ? isPending : !hasEnded(status) && status !== 'parked'
     }
+    // While the last job is still open, the one before it says whether the schedule is failing.
     await read(schedules.map(({ lastId }) => lastId))
     await read(schedules.filter(isOpen).map(({ previousId }) => previousId))
     const endedIdOf = (schedule: RecentJobs) =>

@@ -1,6 +1,9 @@
 /**
  * One page of jobs or runs, of one status or of all, newest first. The store applies status, time and tags through its
  * indexes. The other filters have none, so this reads row by row, within a budget of time and bytes.
+ *
+ * The store lists one status at a time, so this is a k-way merge with a cursor for each status. Every row newer than
+ * `position` has been examined, in all statuses, so that one position is the cursor of the next page.
  */
 
 import type { JobPosition } from '../../../../core/ports/jobs/job-store.ts'
@@ -70,6 +73,7 @@ export async function scanJobs(
     const { jobs, next } = await store.list(name, page)
     const lengths = jobLengths(jobs)
     for (const jobLength of lengths) length += jobLength
+    // Reads begin small and grow, as far as rows like the largest so far fit in one read.
     const fitting = Math.ceil(readLimits.lengthMax / Math.max(1, ...lengths))
     cursor.rows = Math.min(readLimits.rowsMax, 8 * rows, fitting)
     cursor.jobs = [...jobs]
@@ -77,13 +81,16 @@ export async function scanJobs(
     cursor.hasMore = next !== undefined
   }
 
-  for (let cursor = pickNewest(cursors); ; cursor = pickNewest(cursors)) {
+  for (;;) {
+    const cursor = pickNewest(cursors)
     const job = cursor?.jobs.shift()
     // Every status has been read up to here, including one whose read returned nothing.
     if (job === undefined) position = cursor?.after
     const isOverBudget =
       job === undefined && (length >= requestMax.length || read >= requestMax.rows)
-    const isDone = position !== start && (entries.length >= limit || isOverBudget || isLate())
+    // A page that has not advanced would make its caller ask forever.
+    const hasAdvanced = position !== start
+    const isDone = hasAdvanced && (entries.length >= limit || isOverBudget || isLate())
     if (cursor === undefined || isDone) {
       const progress = { read, unsearched, reachedMs: position?.changedAtMs }
       return { entries, next: position && toCursor(position), progress }
@@ -102,18 +109,19 @@ export async function scanJobs(
 
 /** Picks the cursor that may hold the newest remaining row. An unread cursor comes first. */
 function pickNewest(cursors: readonly StatusCursor[]): StatusCursor | undefined {
-  let best: { readonly lane: StatusCursor; readonly at: JobPosition } | undefined
+  let best: { readonly cursor: StatusCursor; readonly at: JobPosition } | undefined
   for (const cursor of cursors) {
     if (cursor.jobs.length === 0 && !cursor.hasMore) continue
     const at = cursor.jobs[0] ?? cursor.after
     if (at === undefined) return cursor
     const order = best === undefined ? 1 : comparePositions(at, best.at)
     // `after` is excluded, so a row at that very position is newer.
-    if (order > 0 || (order === 0 && cursor.jobs.length > 0)) best = { lane: cursor, at }
+    if (order > 0 || (order === 0 && cursor.jobs.length > 0)) best = { cursor, at }
   }
-  return best?.lane
+  return best?.cursor
 }
 
+/** Applies the filters that have no index. `unsearched` is a row whose input cannot be read, or is too long to rule out. */
 function createSelector(context: ReadContext, query: WorkQuery) {
   const { group, input, text, error, tally, hasPreviews } = query
   const isWanted = createMatcher(query)
