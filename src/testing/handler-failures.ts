@@ -2,6 +2,9 @@
  * Errors of handlers in a simulation. A node catches them and retries, so no check would see them. All are listed in the
  * report. A failed assertion fails the run, and so does a handler that keeps failing without faults and never succeeds,
  * or that gives up any message or job with a programming error.
+ *
+ * Events tell the failures of each handler, and counters tell its successes. A failure counts against a handler only before the
+ * first fault or after healing. The first suspicious one adds a final check, which waits for the retries and then decides.
  */
 import { levelOf } from '../core/observability/event-catalogue.ts'
 import type { Fields, Observer } from '../core/observability/observer.ts'
@@ -67,10 +70,18 @@ function forget({ failedIds, retriedIds }: HandlerState, ids: readonly unknown[]
   for (const id of ids) for (const set of [failedIds, retriedIds]) set.delete(id)
 }
 
+function isBroken({ hasSucceeded, failedIds, error, isJob }: HandlerState): boolean {
+  // One failed message is allowed, because the scenario may be testing a poison message.
+  const allowed = isJob || bugPattern.test(error) ? 0 : 1
+  return !hasSucceeded && failedIds.size > allowed
+}
+
 const isSerious = (event: string, fields: Fields): boolean => levelOf(event, fields) === 'error'
 
 /** @returns the observer for a node whose handlers with these names are meant to fail. */
-export function watchHandlers(stage: RunState): (mayFail: readonly string[]) => Partial<Observer> {
+export function watchHandlers(
+  runState: RunState,
+): (mayFail: readonly string[]) => Partial<Observer> {
   const handlers = new Map<string, HandlerState>()
   /** A schedule reports the end of a run also after its failure. */
   const failedRuns = new Set<string>()
@@ -90,12 +101,7 @@ export function watchHandlers(stage: RunState): (mayFail: readonly string[]) => 
     return handler
   }
 
-  // One failed message is allowed, because the scenario may be testing a poison message.
-  const findBroken = () =>
-    [...handlers].filter(
-      ([, { hasSucceeded, failedIds, error, isJob }]) =>
-        !hasSucceeded && failedIds.size > (isJob || bugPattern.test(error) ? 0 : 1),
-    )
+  const findBroken = () => [...handlers].filter(([, handler]) => isBroken(handler))
 
   async function verify({ timers }: Runtime): Promise<void> {
     const isRetrying = () =>
@@ -107,9 +113,9 @@ export function watchHandlers(stage: RunState): (mayFail: readonly string[]) => 
     for (const [name, { error, fatalError }] of handlers) {
       const advice = `if that is intended, pass { mayFail: ['${name}'] } for its node`
       if (neverSucceeded.has(name))
-        stage.fail(`handler of ${name}`, `it never succeeded: ${error}\n${advice}`)
+        runState.fail(`handler of ${name}`, `it never succeeded: ${error}\n${advice}`)
       else if (fatalError !== undefined)
-        stage.fail(
+        runState.fail(
           `handler of ${name}`,
           `it failed for some of its inputs: ${fatalError}\n${advice}`,
         )
@@ -120,16 +126,18 @@ export function watchHandlers(stage: RunState): (mayFail: readonly string[]) => 
     const handler = getHandler(name)
     if (next === 'retry') handler.retriedIds.add(id)
     else handler.retriedIds.delete(id)
-    if (!stage.healed && stage.core.progress.hasFaulted()) return
+    const mayBeFromFault = !runState.healed && runState.core.progress.hasFaulted()
+    if (mayBeFromFault) return
     handler.failedIds.add(id)
     handler.error = error
     const isBug = bugPattern.test(error)
     if (isBug && next === 'retry') handler.suspectIds.add(id)
     else handler.suspectIds.delete(id)
     if (isBug && next !== 'retry') handler.fatalError = error
-    if (hasCheck || (handler.hasSucceeded && !isBug)) return
+    const isSuspicious = isBug || !handler.hasSucceeded
+    if (hasCheck || !isSuspicious) return
     hasCheck = true
-    stage.lastChecks.push({ name: 'handlers', machine: 'verify: handlers', verify })
+    runState.lastChecks.push({ name: 'handlers', machine: 'verify: handlers', verify })
   }
 
   /** A workflow may catch the error of a step, so a step counts only while it is retried. */
@@ -142,43 +150,46 @@ export function watchHandlers(stage: RunState): (mayFail: readonly string[]) => 
   }
 
   function onEvent(event: string, fields: Fields, mayFail: readonly string[]): void {
-    if (event === 'scheduledRunEnded' && !failedRuns.delete(String(fields.name)))
-      getHandler(String(fields.name)).hasSucceeded = true
+    if (event === 'scheduledRunEnded') {
+      const hadFailed = failedRuns.delete(String(fields.name))
+      if (!hadFailed) getHandler(String(fields.name)).hasSucceeded = true
+    }
     const { error } = fields
     if (typeof error !== 'string') return
     const field = callbackEvents[event]
     const name = String(fields[field ?? 'name'] ?? event)
     if (event === 'scheduledRunFailed') failedRuns.add(name)
     if (mayFail.includes(name)) return
-    if (assertionPattern.test(error)) stage.fail(`handler of ${name}`, error)
-    const isJobEvent = field !== undefined && /^(job|workflow)/.test(event)
+    if (assertionPattern.test(error)) runState.fail(`handler of ${name}`, error)
+    const isCallback = field !== undefined
+    const isBug = bugPattern.test(error)
+    const isJobEvent = isCallback && /^(job|workflow)/.test(event)
     if (isResult(event, fields)) {
       if (isJobEvent) forget(getHandler(name), [fields.id])
       return
     }
     // After a fault, any retryable error of Holdfast may be its consequence.
-    const isExcused = stage.core.progress.hasFaulted() && !isOwnError(fields)
-    if (isExcused || (field === undefined && !bugPattern.test(error) && !isSerious(event, fields)))
-      return
-    if (stage.errors.size < errorsMax)
-      stage.errors.add(`${event} ${name}: ${error.split('\n', 1)[0]}`)
+    const isExcused = runState.core.progress.hasFaulted() && !isOwnError(fields)
+    const isRelevant = isCallback || isBug || isSerious(event, fields)
+    if (isExcused || !isRelevant) return
+    if (runState.errors.size < errorsMax)
+      runState.errors.add(`${event} ${name}: ${error.split('\n', 1)[0]}`)
     if (isJobEvent) onJobFailure(event, name, error, fields)
     else if (event === 'messageFailed' || event === 'scheduledRunFailed')
       onFailure(name, error, fields)
-    else if (field !== undefined && bugPattern.test(error)) stage.fail(`handler of ${name}`, error)
+    else if (isCallback && isBug) runState.fail(`handler of ${name}`, error)
   }
 
   return (mayFail) => ({
     event: (event, fields = {}) => onEvent(event, fields, mayFail),
-    count(counter, labels) {
-      if (counter === 'queueHandled' || counter === 'topicHandled')
-        getHandler(String(labels?.queue ?? labels?.group)).hasSucceeded = true
-      else if (counter === 'jobsEnded' || counter === 'workflowsEnded') {
-        if (labels?.status === 'completed') getHandler(String(labels.name)).hasSucceeded = true
-      } else if (
-        /^workflow(Steps|Compensations)Run$/.test(counter) &&
-        labels?.ending === 'completed'
-      ) {
+    count(counter, labels = {}) {
+      const isHandled = counter === 'queueHandled' || counter === 'topicHandled'
+      if (isHandled) getHandler(String(labels.queue ?? labels.group)).hasSucceeded = true
+      const isEnd = counter === 'jobsEnded' || counter === 'workflowsEnded'
+      if (isEnd && labels.status === 'completed')
+        getHandler(String(labels.name)).hasSucceeded = true
+      const isStep = counter === 'workflowStepsRun' || counter === 'workflowCompensationsRun'
+      if (isStep && labels.ending === 'completed') {
         // The counter has no id, so any of the retried steps may be the one that has succeeded.
         const handler = getHandler(String(labels.name))
         forget(handler, [...handler.retriedIds])

@@ -24,26 +24,26 @@ export interface ProgramGuards {
 const startWithinMs = 10_000
 
 export function createGuards(world: World): ProgramGuards {
-  const stage = getRunState(world)
+  const runState = getRunState(world)
   let hasReturned = false
   let hasWorked = false
-  stage.doubts.push(() =>
-    hasReturned && !hasWorked && stage.reached.size === 0 && !stage.histories.isUsed()
+  runState.doubts.push(() =>
+    hasReturned && !hasWorked && runState.reached.size === 0 && !runState.histories.isUsed()
       ? 'every program returned without waiting for anything'
       : undefined,
   )
 
   async function returned(runtime: Runtime): Promise<void> {
     // A failure ends the run with this event, and the timeline should show the program's end.
-    if (stage.hasFailed()) return
+    if (runState.hasFailed()) return
     await waitForPendingWork(runtime)
     hasReturned = true
     // An idle program schedules two events: its start and the check for pending work.
-    hasWorked ||= (stage.core.scheduler.current()?.scheduled ?? 0) > 2
+    hasWorked ||= (runState.core.scheduler.current()?.scheduled ?? 0) > 2
   }
 
   return {
-    observer: watchHandlers(stage),
+    observer: watchHandlers(runState),
     returned,
     client: (main) => async (runtime) => {
       await main(runtime)
@@ -53,7 +53,7 @@ export function createGuards(world: World): ProgramGuards {
       hasWorked = true
       if (!isStarted()) await sleep(timers, startWithinMs)
       if (!isStarted())
-        stage.fail(
+        runState.fail(
           name,
           'it defines consumers, services or schedules, but never calls node.start()',
         )

@@ -13,7 +13,7 @@ import type { Histories } from './timeline/histories.ts'
 export interface RunState {
   readonly seed: number
   readonly core: SimulationContext
-  readonly fabric: SimulatedNetwork
+  readonly network: SimulatedNetwork
   readonly machines: Map<string, SimulatedMachine>
   readonly owners: Map<Incarnation, SimulatedProcess>
   readonly invariants: (readonly [name: string, holds: () => unknown])[]

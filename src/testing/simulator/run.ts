@@ -1,6 +1,13 @@
 /**
  * One run of one seed: first the workload under faults, then the healing, then progress and the final
  * checks. The first failure ends the run.
+ *
+ * The platform calls `step` once for each event, and `step` first checks the invariants and advances the phase:
+ *
+ *   prepare   the scenario function creates its machines and processes
+ *   faults    the plan's faults are injected, until `durationMs` is over or all awaited processes have ended
+ *   healed    the awaited processes must end, and then the final checks run one by one, all within `livenessMs`
+ *   over      the checkers have judged the histories
  */
 
 import { errorText } from '../../core/errors/describe-error.ts'
@@ -71,7 +78,7 @@ export async function runOnce(
   scenario: (world: World) => void | Promise<void>,
 ): Promise<RunResult> {
   const core = createContext(platform, options, (owner, error) => onUncaught(owner, error))
-  const { scheduler, nature, trace, progress, recorder } = core
+  const { scheduler, environment, trace, progress, recorder } = core
   const bitRot = createBitRotInjector()
   const machines = new Map<string, SimulatedMachine>()
   const owners = new Map<Incarnation, SimulatedProcess>()
@@ -85,10 +92,10 @@ export async function runOnce(
   /** Node reports a rejection only after the tick, by which time the program may have returned. */
   const exited = new WeakMap<Incarnation, SimulatedProcess>()
 
-  const stage: RunState = {
+  const runState: RunState = {
     seed: options.seed,
     core,
-    fabric: net,
+    network: net,
     machines,
     owners,
     ...emptyFindings(() => failure !== undefined),
@@ -121,7 +128,7 @@ export async function runOnce(
     fail,
     rot: (draws) => bitRot.rot([...machines.values()], draws),
   }
-  const faults = createFaultController(stage)
+  const faults = createFaultController(runState)
 
   function fail(name: string, message: string, error?: unknown, kind = errorKind(error)): void {
     if (failure !== undefined) return
@@ -154,7 +161,7 @@ export async function runOnce(
         return fail('nondeterminism', errorText(error), error)
       if (!isTolerated(process.role.mayThrow, error)) return fail(what, errorText(error), error)
       process.end('kill')
-      scheduler.after(nature, restartAfterMs * 1_000, 'restart', () => process.start())
+      scheduler.after(environment, restartAfterMs * 1_000, 'restart', () => process.start())
     },
   }
 
@@ -163,21 +170,21 @@ export async function runOnce(
     const process = owner === undefined ? undefined : (owners.get(owner) ?? exited.get(owner))
     if (process === undefined) {
       // Errors from a killed incarnation are ignored, because a real process could not throw them.
-      if (owner === undefined || owner === nature) fail('scenario', errorText(error), error)
+      if (owner === undefined || owner === environment) fail('scenario', errorText(error), error)
       return
     }
     processEvents.threw(process, `uncaught error of ${process.name}`, error)
   }
 
   function prepare(): void {
-    scheduler.after(nature, 0, 'begin', () => {
+    scheduler.after(environment, 0, 'begin', () => {
       Promise.resolve()
-        .then(() => scenario(createWorld(stage, faults.byHand)))
+        .then(() => scenario(createWorld(runState, faults.byHand)))
         .then(
           () => {
             phase = 'faults'
             for (const fault of options.plan) faults.plan(fault)
-            scheduler.after(nature, options.durationMs * 1_000, 'duration over', heal)
+            scheduler.after(environment, options.durationMs * 1_000, 'duration over', heal)
           },
           (error: unknown) => fail('scenario', errorText(error), error),
         )
@@ -190,7 +197,7 @@ export async function runOnce(
     faults.healAll()
     trace.note(scheduler.nowUs(), 'world', 'healed', '')
     recorder?.mark('healed', undefined, 'all faults are healed')
-    scheduler.after(nature, options.livenessMs * 1_000, 'liveness over', () =>
+    scheduler.after(environment, options.livenessMs * 1_000, 'liveness over', () =>
       noProgress('in time'),
     )
   }
@@ -206,19 +213,19 @@ export async function runOnce(
 
   /** Starts the next final check. Called once all clients have ended. */
   function verifyNext(): void {
-    const verification = stage.verifications.shift() ?? stage.lastChecks.shift()
+    const verification = runState.verifications.shift() ?? runState.lastChecks.shift()
     if (verification === undefined) {
       phase = 'over'
-      stage.histories.runCheckers((name, message, kind) => fail(name, message, undefined, kind))
+      runState.histories.runCheckers((name, message, kind) => fail(name, message, undefined, kind))
       return
     }
-    const machine = stage.machine(verification.machine)
+    const machine = runState.machine(verification.machine)
     const role = { protected: true, mayThrow: false, awaited: true, title: verification.name }
-    stage.start(machine, verification.name, role, finalCheck(stage, verification))
+    runState.start(machine, verification.name, role, finalCheck(runState, verification))
   }
 
   function advancePhase(): void {
-    checkInvariants(stage)
+    checkInvariants(runState)
     if (phase === 'faults' && awaited.size > 0 && pending.size === 0) heal()
     if (phase === 'healed' && pending.size === 0) verifyNext()
     if (scheduler.eventCount() > options.eventsMax) {
@@ -251,13 +258,13 @@ export async function runOnce(
     events: scheduler.eventCount(),
     virtualMs: scheduler.nowUs() / 1_000,
     traceHash: trace.hash(),
-    reached: stage.reached,
-    errors: stage.errors,
+    reached: runState.reached,
+    errors: runState.errors,
     struck: progress.strikes,
     optional,
-    undecided: stage.histories.undecided(),
+    undecided: runState.histories.undecided(),
     recording: recorder?.recording(),
-    notCounted: reasonNotToCount(stage, finish),
+    notCounted: reasonNotToCount(runState, finish),
   }
 }
 
@@ -288,9 +295,9 @@ function createContext(
   return {
     key,
     scheduler,
-    nature: createIncarnation('world', mix(key, hashText('nature'))),
+    environment: createIncarnation('world', mix(key, hashText('nature'))),
     trace,
-    weather: createConditions(rough),
+    conditions: createConditions(rough),
     progress: createProgress(),
     platform,
     recorder: record === true ? createRecorder(() => scheduler.nowUs()) : undefined,

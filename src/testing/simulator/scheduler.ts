@@ -36,6 +36,7 @@ export function createScheduler(
 ): Scheduler {
   const queue = createEventQueue()
   let nowUs = 0
+  /** About how many events in the queue will never run. They are skipped when due, because removal from a heap is slow. */
   let dead = 0
   let count = 0
   let current: Incarnation | undefined
@@ -50,6 +51,7 @@ export function createScheduler(
     dead = 0
   }
 
+  /** Postpones an event of a paused process to the end of its pause. */
   function defer(event: SimulatedEvent, owner: Incarnation): void {
     event.deferred = true
     event.atUs = owner.pausedUntilUs
@@ -60,6 +62,7 @@ export function createScheduler(
   return {
     nowUs: () => nowUs,
     after(owner, delayUs, kind, run, digest = 0) {
+      // Orders events of one instant. It depends on the seed and the owner alone, so other processes do not shift it.
       const tie = mix(owner.key, owner.scheduled++)
       const event = { atUs: nowUs + delayUs, tie, owner, kind, digest, run, deferred: false }
       if (!owner.alive) return event

@@ -144,9 +144,14 @@ interface Settings extends Omit<RunOptions, 'seed' | 'plan'> {
   readonly plan: readonly Fault[] | undefined
 }
 
+function toKinds(faults: NonNullable<SimulateOptions['faults']>): readonly FaultKind[] {
+  if (faults === 'all') return faultKinds
+  return faults === 'none' ? [] : faults
+}
+
 function resolveSettings(options: SimulateOptions): Settings {
   const { faults = 'none' } = options
-  const kinds = faults === 'all' ? faultKinds : faults === 'none' ? [] : faults
+  const kinds = toKinds(faults)
   const integer = (name: keyof SimulateOptions, fallback: number, min: number): number => {
     const value = options[name] ?? fallback
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value

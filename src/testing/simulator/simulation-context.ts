@@ -16,9 +16,9 @@ export interface SimulationContext {
   readonly key: number
   readonly scheduler: Scheduler
   /** Owns the events that belong to no process, such as messages in transit and faults. It never dies or pauses. */
-  readonly nature: Incarnation
+  readonly environment: Incarnation
   readonly trace: Trace
-  readonly weather: Conditions
+  readonly conditions: Conditions
   readonly progress: Progress
   readonly platform: Platform
   /** Present only if a timeline was requested. */

@@ -117,6 +117,10 @@ function trackWatch(
   }
 }
 
+/**
+ * What a call means for virtual time depends on its caller. The node's own calls are not tracked. A call of the test lets time
+ * move once it is awaited. A call of a handler tells the pacer that this handler is not busy with real work.
+ */
 export function trackCall(
   context: CallContext,
   subject: string,

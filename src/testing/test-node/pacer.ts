@@ -1,6 +1,16 @@
 /**
  * Decides when virtual time moves, and how far. It moves only while the node has nothing else to do, no handler waits for
  * real work, and the test either advances it or awaits the node.
+ *
+ * The test can ask for time in two ways. A goal, from `advance` or `finish`, names a time to reach. A wait is a call of the
+ * node that the test awaits: time moves until the call ends, or fails because nothing is left that could end it.
+ *
+ * One tick runs in each turn of the event loop:
+ *
+ * 1. While the node is active, which `wake` signals, the tick only schedules the next one.
+ * 2. After a quiet turn it fires one timer that is due.
+ * 3. If none is due, the instant is over. Real work, such as a handler's I/O, holds time, and the tick repeats a real
+ *    millisecond later. Otherwise `#moveTime` jumps ahead.
  */
 import timers from 'node:timers'
 import { ClosedError, DeadlineExceededError } from '../../core/errors/errors.ts'
@@ -69,10 +79,14 @@ export class Pacer {
   readonly #store: MemoryStore
   readonly #waits = new Map<Wait, WaitState>()
   readonly #goals = new Set<Goal>()
+  /** Work during which virtual time runs no faster than real time. */
   readonly #realWork = new Set<Omit<WaitState, 'steps'>>()
+  /** Requests during which virtual time stands still. */
   readonly #requests = new Set<Pick<WaitState, 'sinceRealMs'>>()
+  /** The callbacks of `defer` that have not run yet. */
   #deferred = 0
   #mayHaveCommitted = false
+  /** Whether anything has happened since the last tick. */
   #isWoken = false
   #isTickScheduled = false
   #isTickDelayed = false
@@ -163,10 +177,12 @@ export class Pacer {
     let busyAtMs = sinceMs
     let steps = 0
     await this.#reach((backlog) => {
-      if (++steps > stepsMax) return timeline.nowMs
+      steps += 1
+      if (steps > stepsMax) return timeline.nowMs
       const dueMs = Math.min(backlog.dueMs, this.#pendingRecheckMs(backlog, sinceMs))
       if (backlog.isRunning || dueMs < never || this.openSpans > 0) busyAtMs = timeline.nowMs
       const dueInMs = dueMs < never ? dueMs - timeline.clock.wallMs() : 0
+      // One more poll interval lets the workers find what the last work has left.
       return Math.max(busyAtMs + dueInMs, this.handledAtMs) + pollMsMax
     })
     return steps <= stepsMax
@@ -284,6 +300,7 @@ export class Pacer {
     const { timers, nowMs } = this.#timeline
     for (const { sinceRealMs } of this.#requests)
       if (realMs() - sinceRealMs < realTimeMsMax) return true
+    // Real work holds the next timer until as much real time has passed, and holds the end of an `advance` altogether.
     const isAdvanceOver = [...this.#goals].some(
       ({ endMs }) => endMs !== undefined && endMs <= nowMs,
     )
@@ -304,6 +321,7 @@ export class Pacer {
     else this.wake()
   }
 
+  /** Moves time for the awaited calls, or fails them once no time can help and their grace period in real time is over. */
   #serveWaits(backlog: Backlog): 'held' | undefined {
     const { nowMs } = this.#timeline
     const waits = [...this.#waits]
@@ -321,7 +339,8 @@ export class Pacer {
       return undefined
     }
     for (const [wait, waiting] of waits) {
-      if (++waiting.steps <= stepsMax) continue
+      waiting.steps += 1
+      if (waiting.steps <= stepsMax) continue
       const seconds = Math.round((nowMs - waiting.sinceMs) / 1_000)
       this.#fail(wait, `has not ended after ${seconds} s of virtual time`)
     }
@@ -333,15 +352,12 @@ export class Pacer {
   #horizonMs(backlog: Backlog, sinceMs: number): number {
     const { timers, activeAtMs } = this.#timeline
     const parkedDueMs = this.#pendingRecheckMs(backlog, sinceMs)
-    const isPending =
-      backlog.isRunning ||
-      this.openSpans > 0 ||
-      this.#nextDueMs({ ...backlog, parkedDueMs }) < never ||
-      timers.some(
-        ({ isPoll, isBackground, atMs }) =>
-          !isPoll && !isBackground && atMs > activeAtMs + pollMsMax,
-      )
-    return isPending ? never : activeAtMs + (backlog.isWaiting ? waitingJobMsMax : pollMsMax)
+    const hasDueWork = this.#nextDueMs({ ...backlog, parkedDueMs }) < never
+    const hasLateTimer = timers.some(
+      ({ isPoll, isBackground, atMs }) => !isPoll && !isBackground && atMs > activeAtMs + pollMsMax,
+    )
+    if (backlog.isRunning || this.openSpans > 0 || hasDueWork || hasLateTimer) return never
+    return activeAtMs + (backlog.isWaiting ? waitingJobMsMax : pollMsMax)
   }
 
   /** The next try of a parked run, unless it comes long after both `sinceMs` and the last handler. */
@@ -375,7 +391,9 @@ export class Pacer {
     const timeline = this.#timeline
     const { nowMs, timers } = timeline
     let toMs = timers[0]?.atMs ?? never
-    if (!backlog.isRunning && this.openSpans === 0 && this.#realWork.size === 0) {
+    // Running work must send its heartbeats on time.
+    const maySkipPolls = !backlog.isRunning && this.openSpans === 0 && this.#realWork.size === 0
+    if (maySkipPolls) {
       const strideMs = Math.floor((nowMs - timeline.activeAtMs) * (backlog.isWaiting ? 1 / 16 : 1))
       const exactMs = timers.find(({ isPoll }) => !isPoll)?.atMs ?? never
       toMs = Math.max(toMs, Math.min(exactMs, nowMs + strideMs))

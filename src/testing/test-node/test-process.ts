@@ -1,5 +1,11 @@
 /**
  * One process under test: a node on a test machine, which can crash.
+ *
+ * It is an ordinary node with two kinds of hook. Its methods and those of its features are wrapped, so that the pacer knows
+ * what the test awaits. Its spans show when a handler runs, which holds virtual time and marks the crash points.
+ *
+ * JavaScript cannot kill running code. So a crash makes every promise of the process stay pending for ever, which is what
+ * `never` is for: neither the code after an `await` nor a `finally` block runs.
  */
 
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
@@ -103,7 +109,9 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
       const problem = describeProblem(name, fields)
       if (problem === undefined) return
       const line = `${name}: ${problem}`
-      if (!errors.includes(line) && errors.push(line) > errorsMax) errors.shift()
+      if (errors.includes(line)) return
+      errors.push(line)
+      if (errors.length > errorsMax) errors.shift()
     },
     span: createSpanHook(machine, context, onPoint, options),
   }
@@ -203,6 +211,7 @@ function runCallback(
   return syncResult === undefined ? handled : syncResult()
 }
 
+/** A span is a request to a remote branch, the node's own work, or a handler of the user, in that order below. */
 function createSpanHook(
   machine: TestMachine,
   { isAlive }: CallContext,
@@ -228,6 +237,7 @@ function createSpanHook(
       pacer.noteActivity()
       const held = aroundRun && parseRunSpan(options)
       const watched = aroundRun && held ? () => aroundRun(held, run) : run
+      // A consumer's work belongs to the node, even if a call of the test has caused it.
       return (options.kind === 'consumer' ? scopes.run(nodeScope, watched) : run()).finally(() => {
         if (!isAlive()) return never
         pacer.openSpans -= 1

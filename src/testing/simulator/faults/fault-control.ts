@@ -16,8 +16,8 @@ export interface FaultController {
   healAll(): void
 }
 
-export function createFaultController(stage: RunState): FaultController {
-  const { scheduler, nature, trace, weather, recorder } = stage.core
+export function createFaultController(runState: RunState): FaultController {
+  const { scheduler, environment, trace, conditions, recorder } = runState.core
   // When faults of one kind overlap, the strongest applies.
   const levels = new Map<FaultKind, number[]>()
 
@@ -26,11 +26,11 @@ export function createFaultController(stage: RunState): FaultController {
   }
 
   function applyLevels(): void {
-    weather.datagramLoss = strongest('datagram-loss')
-    weather.datagramDisorder = strongest('datagram-disorder')
-    weather.datagramCopies = Math.max(weather.datagramLoss, weather.datagramDisorder) / 2
-    weather.hintLoss = strongest('hint-loss')
-    weather.networkDelayUs = strongest('slow-network') * 1_000
+    conditions.datagramLoss = strongest('datagram-loss')
+    conditions.datagramDisorder = strongest('datagram-disorder')
+    conditions.datagramCopies = Math.max(conditions.datagramLoss, conditions.datagramDisorder) / 2
+    conditions.hintLoss = strongest('hint-loss')
+    conditions.networkDelayUs = strongest('slow-network') * 1_000
   }
 
   function raiseLevel(kind: FaultKind, amount: number): Injection {
@@ -51,25 +51,25 @@ export function createFaultController(stage: RunState): FaultController {
     const injector = injectors[fault.kind]
     return injector === undefined
       ? raiseLevel(fault.kind, fault.amount ?? 0)
-      : injector(stage, fault)
+      : injector(runState, fault)
   }
 
   function onDue(fault: Fault): void {
-    if (stage.healed) return
+    if (runState.healed) return
     const injection = inject(fault)
     if (injection === undefined) return
-    stage.core.progress.recordFault(fault.kind)
+    runState.core.progress.recordFault(fault.kind)
     trace.note(scheduler.nowUs(), 'fault', fault.kind, `${fault.id} ${injection.whom}`)
     const band = recorder?.band(fault.kind, `${fault.id} ${injection.whom}`)
-    scheduler.after(nature, Math.ceil(fault.durationMs * 1_000), 'fault over', () => {
-      if (stage.healed) return
+    scheduler.after(environment, Math.ceil(fault.durationMs * 1_000), 'fault over', () => {
+      if (runState.healed) return
       if (band !== undefined) recorder?.end(band)
       injection.end()
     })
   }
 
   function recordManual(kind: string, text: string): void {
-    stage.core.progress.recordFault()
+    runState.core.progress.recordFault()
     trace.note(scheduler.nowUs(), 'by hand', kind, text)
     recorder?.mark('note', undefined, `by hand: ${kind} ${text}`)
   }
@@ -78,35 +78,35 @@ export function createFaultController(stage: RunState): FaultController {
     byHand: {
       partition(source, target, options = {}) {
         recordManual('partition', `${source}${options.oneWay === true ? '>' : '|'}${target}`)
-        weather.cut(source, target)
-        if (options.oneWay !== true) weather.cut(target, source)
+        conditions.cut(source, target)
+        if (options.oneWay !== true) conditions.cut(target, source)
       },
       heal() {
         trace.note(scheduler.nowUs(), 'by hand', 'heal', '')
         levels.clear()
-        weather.clear()
+        conditions.clear()
       },
       loss(share) {
         recordManual('loss', `${share}`)
-        weather.datagramLoss = share
-        weather.hintLoss = share
+        conditions.datagramLoss = share
+        conditions.hintLoss = share
       },
       hangDisk(machine) {
         recordManual('disk-hang', machine)
-        return weather.hangDisk(stage.machine(machine).name)
+        return conditions.hangDisk(runState.machine(machine).name)
       },
       stepWallClock(machine, byMs) {
         recordManual('step of the wall clock', `${machine} ${byMs}`)
-        stage.machine(machine).clock.stepWall(byMs)
+        runState.machine(machine).clock.stepWall(byMs)
       },
     },
     plan(fault) {
-      scheduler.after(nature, Math.ceil(fault.atMs * 1_000), 'fault due', () => onDue(fault))
+      scheduler.after(environment, Math.ceil(fault.atMs * 1_000), 'fault due', () => onDue(fault))
     },
     healAll() {
       levels.clear()
-      weather.clear()
-      for (const machine of stage.machines.values()) {
+      conditions.clear()
+      for (const machine of runState.machines.values()) {
         machine.clock.correct()
         machine.restart()
         for (const process of machine.processes.values()) {

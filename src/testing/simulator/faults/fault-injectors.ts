@@ -12,34 +12,34 @@ import { chooseLinks, chooseMachine, chooseProcess, mayCrash } from './fault-tar
 /** An injected fault's target and undo function, or `undefined` if the fault found no target. */
 export type Injection = { readonly whom: string; readonly end: () => void } | undefined
 
-type Injector = (stage: RunState, fault: Fault) => Injection
+type Injector = (runState: RunState, fault: Fault) => Injection
 
 const noop = (): void => {}
 
 /** Omits the kinds that set a shared level of loss or delay. `fault-control.ts` handles those. */
 export const injectors: Readonly<Partial<Record<FaultKind, Injector>>> = {
-  kill(stage, fault) {
-    const process = chooseProcess(stage, fault)
+  kill(runState, fault) {
+    const process = chooseProcess(runState, fault)
     if (process?.alive() !== true) return undefined
     process.end('kill')
     return { whom: process.name, end: () => process.start() }
   },
-  pause(stage, fault) {
-    const process = chooseProcess(stage, fault)
+  pause(runState, fault) {
+    const process = chooseProcess(runState, fault)
     if (process?.alive() !== true) return undefined
     process.pause(fault.durationMs)
     return { whom: process.name, end: noop }
   },
   'machine-crash': powerLoss(() => ({})),
   'torn-write': powerLoss(() => ({ torn: true })),
-  'machine-loss': powerLoss((stage) => {
+  'machine-loss': powerLoss((runState) => {
     // A majority of machines must keep their disks, or no replicated system could recover.
-    const machines = [...stage.machines.values()].filter(mayCrash)
+    const machines = [...runState.machines.values()].filter(mayCrash)
     const lost = machines.filter((machine) => machine.hasLostDisk()).length
     return lost + 1 <= (machines.length - 1) / 2 ? { lost: true } : undefined
   }),
-  suspend(stage, fault) {
-    const machine = chooseMachine(stage, fault, mayCrash)
+  suspend(runState, fault) {
+    const machine = chooseMachine(runState, fault, mayCrash)
     if (machine?.isUp() !== true) return undefined
     machine.clock.freeze()
     for (const process of machine.processes.values()) process.pause(fault.durationMs)
@@ -68,23 +68,23 @@ export const injectors: Readonly<Partial<Record<FaultKind, Injector>>> = {
   'slow-disk': onDisk('factor', 1),
   'disk-full': onDisk('fullShare', 0),
   'sync-failure': onDisk('syncFailureShare', 0),
-  'disk-hang'(stage, fault) {
-    const machine = chooseMachine(stage, fault, () => true)
+  'disk-hang'(runState, fault) {
+    const machine = chooseMachine(runState, fault, () => true)
     if (machine === undefined) return undefined
-    return { whom: machine.name, end: stage.core.weather.hangDisk(machine.name) }
+    return { whom: machine.name, end: runState.core.conditions.hangDisk(machine.name) }
   },
-  'bit-rot'(stage, fault) {
-    const location = stage.rot(createDraws(mix(stage.core.key, hashText(fault.target))))
+  'bit-rot'(runState, fault) {
+    const location = runState.rot(createDraws(mix(runState.core.key, hashText(fault.target))))
     return location === undefined ? undefined : { whom: location, end: noop }
   },
 }
 
 type CrashOptions = { readonly torn?: boolean; readonly lost?: boolean }
 
-function powerLoss(getOptions: (stage: RunState) => CrashOptions | undefined): Injector {
-  return (stage, fault) => {
-    const machine = chooseMachine(stage, fault, mayCrash)
-    const options = machine?.isUp() === true ? getOptions(stage) : undefined
+function powerLoss(getOptions: (runState: RunState) => CrashOptions | undefined): Injector {
+  return (runState, fault) => {
+    const machine = chooseMachine(runState, fault, mayCrash)
+    const options = machine?.isUp() === true ? getOptions(runState) : undefined
     if (machine === undefined || options === undefined) return undefined
     machine.crash(options)
     return { whom: machine.name, end: () => machine.restart() }
@@ -92,8 +92,8 @@ function powerLoss(getOptions: (stage: RunState) => CrashOptions | undefined): I
 }
 
 function onMachine(change: (machine: SimulatedMachine, amount: number) => () => void): Injector {
-  return (stage, fault) => {
-    const machine = chooseMachine(stage, fault, () => true)
+  return (runState, fault) => {
+    const machine = chooseMachine(runState, fault, () => true)
     if (machine === undefined) return undefined
     const { amount = 0 } = fault
     return { whom: `${machine.name} ${amount}`, end: change(machine, amount) }
@@ -101,10 +101,10 @@ function onMachine(change: (machine: SimulatedMachine, amount: number) => () => 
 }
 
 function onDisk(field: 'factor' | 'fullShare' | 'syncFailureShare', healthy: number): Injector {
-  return (stage, fault) => {
-    const machine = chooseMachine(stage, fault, () => true)
+  return (runState, fault) => {
+    const machine = chooseMachine(runState, fault, () => true)
     if (machine === undefined) return undefined
-    const disk = stage.core.weather.diskOf(machine.name)
+    const disk = runState.core.conditions.diskOf(machine.name)
     const { amount = 1 } = fault
     disk[field] = amount
     return {
@@ -117,22 +117,22 @@ function onDisk(field: 'factor' | 'fullShare' | 'syncFailureShare', healthy: num
 }
 
 function onStreams(method: 'breakSome' | 'silenceSome'): Injector {
-  return ({ core, fabric }, fault) => {
+  return ({ core, network }, fault) => {
     const draws = createDraws(mix(core.key, hashText(fault.target)))
-    const count = fabric.streams[method](() => draws.happens(fault.amount ?? 1))
+    const count = network.streams[method](() => draws.happens(fault.amount ?? 1))
     return count === 0 ? undefined : { whom: `${count} streams`, end: noop }
   }
 }
 
-function partitionLinks(stage: RunState, fault: Fault): Injection {
-  const { weather } = stage.core
-  const links = chooseLinks(stage, fault)
+function partitionLinks(runState: RunState, fault: Fault): Injection {
+  const { conditions } = runState.core
+  const links = chooseLinks(runState, fault)
   if (links.length === 0) return undefined
-  for (const [source, target] of links) weather.cut(source, target)
+  for (const [source, target] of links) conditions.cut(source, target)
   return {
     whom: links.map(([source, target]) => `${source}>${target}`).join(' '),
     end() {
-      for (const [source, target] of links) weather.restore(source, target)
+      for (const [source, target] of links) conditions.restore(source, target)
     },
   }
 }

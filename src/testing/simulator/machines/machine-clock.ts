@@ -33,11 +33,13 @@ const epochMs = 1_893_456_000_000
 export function createMachineClock(core: SimulationContext, machine: string): MachineClock {
   const { scheduler } = core
   const draws = randomStream(core.key, `clock of ${machine}`)
+  // The monotonic clock read `upUs` at the simulation time `bootedUs`, and has run at `rate` since.
   let bootedUs = 0
   let upUs = 0
   let rate = 1
   let frozen = false
   let bootId = ''
+  // The wall clock is off by `stepMs`, plus its drift since `driftSinceUs`.
   let stepMs = 0
   let driftPpm = 0
   let driftSinceUs = 0

@@ -12,7 +12,7 @@ import type { SimulatedMachine, SimulatedProcess } from './types.ts'
 
 export function createMachine(
   core: SimulationContext,
-  fabric: SimulatedNetwork,
+  network: SimulatedNetwork,
   name: string,
 ): SimulatedMachine {
   const clock = createMachineClock(core, name)
@@ -28,7 +28,7 @@ export function createMachine(
     processes,
     isUp: () => up,
     interrupted,
-    network: (owner) => fabric.network(owner, name, () => clock.clock.wallMs()),
+    network: (owner) => network.network(owner, name, () => clock.clock.wallMs()),
     disk: (owner) => disk.disk(owner),
     sql: (owner) => sql.engine(owner),
     hasLostDisk: () => lost,
@@ -55,7 +55,7 @@ export function createMachine(
       clock.boot()
       for (const process of interrupted) process.start()
       interrupted.clear()
-      for (const listener of core.weather.onHealed) listener()
+      for (const listener of core.conditions.onHealed) listener()
     },
     close: () => sql.close(),
   }

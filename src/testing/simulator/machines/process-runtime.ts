@@ -80,7 +80,7 @@ function trackIdleTimers({ defer, schedule }: Timers, owner: Incarnation): Timer
 }
 
 function createTimers(core: SimulationContext, clock: MachineClock, owner: Incarnation): Timers {
-  const jitter = core.weather.rough ? randomStream(owner.key, 'timers') : undefined
+  const jitter = core.conditions.rough ? randomStream(owner.key, 'timers') : undefined
   return {
     defer: (callback) => void core.scheduler.after(owner, 0, 'timer', callback),
     schedule(delayMs, callback) {
@@ -160,7 +160,7 @@ function createProbe(core: SimulationContext, owner: Incarnation): Probe {
     },
     // Each label is enabled in a quarter of the runs, and then fires on a quarter of its calls.
     chance(label) {
-      if (!core.weather.rough) return false
+      if (!core.conditions.rough) return false
       if (!streams.has(label)) {
         const isEnabled = randomStream(core.key, `awake: ${label}`).happens(0.25)
         streams.set(label, isEnabled ? randomStream(owner.key, `chance: ${label}`) : undefined)

@@ -76,7 +76,7 @@ export function createNetwork(
   core: SimulationContext,
   isUp: (host: string) => boolean,
 ): SimulatedNetwork {
-  const { scheduler, weather, nature, recorder } = core
+  const { scheduler, conditions, environment, recorder } = core
   const tcp = createStreams(core, isUp)
   const listeners = new Map<string, ListenerEntry>()
   const sockets = new Map<string, BoundSocket>()
@@ -94,6 +94,12 @@ export function createNetwork(
     return claimed
   }
 
+  /**
+   * Models TCP's handshake as events: the request travels to the host, the reply returns to the client, and the server accepts
+   * one trip later. A request over a cut link gets no reply, so the client times out. With TLS the client is connected only
+   * after the server has accepted. The first of reply, timeout and abort settles the promise, and a later reply closes its stream.
+   * @param word seeds the random draws of this connection. @param presented the client's credentials, if it uses TLS.
+   */
   function connect(
     owner: Incarnation,
     source: string,
@@ -108,10 +114,10 @@ export function createNetwork(
     const { signal, timeoutMs, serverName = parsed.host } = options
     const draws = createDraws(word)
     return new Promise((resolve, reject) => {
-      let open = true
+      let isSettled = false
       const settle = (finish: () => void): void => {
-        if (!open) return
-        open = false
+        if (isSettled) return
+        isSettled = true
         scheduler.cancel(timer)
         signal?.removeEventListener('abort', onAbort)
         finish()
@@ -124,16 +130,17 @@ export function createNetwork(
       if (signal?.aborted) return onAbort()
       signal?.addEventListener('abort', onAbort, { once: true })
 
-      const travelUs = weather.latencyUs(source, host, draws)
+      const travelUs = conditions.latencyUs(source, host, draws)
       const info = { kind: 'connect', source: owner.name, target: host, sizeBytes: 0 } as const
       const record = recorder?.message(info)
-      scheduler.after(nature, travelUs, 'connect', () => {
-        if (weather.isBlocked(source, host) || weather.isBlocked(host, source) || !isUp(host)) {
+      scheduler.after(environment, travelUs, 'connect', () => {
+        const isCut = conditions.isBlocked(source, host) || conditions.isBlocked(host, source)
+        if (isCut || !isUp(host)) {
           if (record !== undefined) record.dropped = isUp(host) ? 'cut' : 'no listener'
           return
         }
         if (!owner.alive) return // its kernel resets the handshake, so the server never accepts
-        const backUs = weather.latencyUs(host, source, draws)
+        const backUs = conditions.latencyUs(host, source, draws)
         const listener = listeners.get(target)
         if (listener === undefined) {
           if (record !== undefined) record.dropped = 'no listener'
@@ -149,7 +156,7 @@ export function createNetwork(
         const connected = (result?: HandshakeResult['client']): void => {
           scheduler.after(owner, backUs, 'connected', () => {
             const stream = tcp.stream(near)
-            if (!open || result instanceof Error) stream.destroy()
+            if (isSettled || result instanceof Error) stream.destroy()
             if (result instanceof Error) settle(() => reject(result))
             else settle(() => resolve(withNames(stream, result)))
           })
@@ -172,15 +179,16 @@ export function createNetwork(
     })
   }
 
+  /** Sends a datagram. Loss and duplication are drawn now, but a cut link or a closed socket counts when it arrives. */
   function send(route: Route, bytes: Uint8Array): void {
     const { owner, from, source, host, target, kind } = route
     const draws = createDraws(route.draws.word())
-    const copies = draws.happens(weather.datagramCopies) ? 2 : 1
+    const copies = draws.happens(conditions.datagramCopies) ? 2 : 1
     const copy = bytes.slice()
     for (let sent = 0; sent < copies; sent++) {
-      const lost = draws.happens(weather.datagramLoss)
-      let travelUs = weather.latencyUs(source, host, draws)
-      if (weather.datagramDisorder > 0 && draws.happens(weather.datagramDisorder)) {
+      const lost = draws.happens(conditions.datagramLoss)
+      let travelUs = conditions.latencyUs(source, host, draws)
+      if (conditions.datagramDisorder > 0 && draws.happens(conditions.datagramDisorder)) {
         travelUs += draws.below(500_000)
       }
       const sizeBytes = bytes.length
@@ -192,7 +200,7 @@ export function createNetwork(
       }
       const arrive = (): void => {
         const bound = sockets.get(target)
-        if (bound === undefined || weather.isBlocked(source, host) || !isUp(host)) {
+        if (bound === undefined || conditions.isBlocked(source, host) || !isUp(host)) {
           if (record !== undefined) record.dropped = bound === undefined ? 'no listener' : 'cut'
           return
         }
@@ -201,10 +209,11 @@ export function createNetwork(
           bound.receive({ bytes: copies === 1 ? copy : copy.slice(), source: from }),
         )
       }
-      scheduler.after(nature, travelUs, kind, arrive, hashBytes(copy))
+      scheduler.after(environment, travelUs, kind, arrive, hashBytes(copy))
     }
   }
 
+  /** The network as one process sees it. Each target has its own random stream, so traffic to one does not disturb another. */
   function network(owner: Incarnation, host: string, wallMs: () => number): Network {
     const links = new Map<string, Draws>()
     const link = (target: string): Draws => {

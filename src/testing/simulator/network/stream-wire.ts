@@ -23,19 +23,19 @@ export function createWire(
   isUp: (host: string) => boolean,
   delivery: Delivery,
 ): Wire {
-  const { scheduler, weather, nature, recorder } = core
+  const { scheduler, conditions, environment, recorder } = core
   const { troubled, flush, fail } = delivery
 
   const isReachable = (source: StreamEnd, target: StreamEnd): boolean =>
-    isUp(target.host) && !weather.isBlocked(source.host, target.host)
+    isUp(target.host) && !conditions.isBlocked(source.host, target.host)
 
   function onWire(from: StreamEnd, delayUs: number, kind: string, run: () => void, digest = 0) {
-    scheduler.after(nature, delayUs, kind, run, digest)
+    scheduler.after(environment, delayUs, kind, run, digest)
     from.lastArrivalUs = scheduler.nowUs() + delayUs
   }
 
   function send(from: StreamEnd, to: StreamEnd, segment: Segment): void {
-    const travelUs = weather.latencyUs(from.host, to.host, from.draws)
+    const travelUs = conditions.latencyUs(from.host, to.host, from.draws)
     const delayUs = Math.max(travelUs, from.lastArrivalUs + 1 - scheduler.nowUs())
     const digest = segment === 'end' ? 1 : hashBytes(segment)
     const record = recorder?.message({
@@ -48,6 +48,7 @@ export function createWire(
     onWire(from, delayUs, from.kind, () => arrive(from, to), digest)
   }
 
+  /** Starts the sender's timeout, unless it is running already. A retransmission ends the stall, and so voids the timeout. */
   function markStalled(from: StreamEnd): void {
     if (from.stall !== 0 || from.over) return
     const stall = ++from.stalls
@@ -55,7 +56,7 @@ export function createWire(
     troubled.add(from)
     const waitUs =
       connectionTimeoutUs.min + from.draws.below(connectionTimeoutUs.max - connectionTimeoutUs.min)
-    scheduler.after(nature, waitUs, 'give up', () => {
+    scheduler.after(environment, waitUs, 'give up', () => {
       if (from.stall === stall) fail(from, new UnavailableError(`${from.remote} does not answer`))
     })
   }
@@ -83,10 +84,10 @@ export function createWire(
   }
 
   function reset(source: StreamEnd, target: StreamEnd): void {
-    const delayUs = weather.latencyUs(source.host, target.host, source.draws)
+    const delayUs = conditions.latencyUs(source.host, target.host, source.draws)
     const info = { kind: 'reset', source: source.owner.name, target: target.owner.name } as const
     const record = recorder?.message({ ...info, sizeBytes: 0 })
-    scheduler.after(nature, delayUs, 'reset', () => {
+    scheduler.after(environment, delayUs, 'reset', () => {
       if (source.silenced || !isReachable(source, target)) {
         if (record !== undefined) record.dropped = 'cut'
         return
@@ -107,12 +108,13 @@ export function createWire(
       end.stall = 0
       troubled.delete(end)
       end.lastArrivalUs = scheduler.nowUs() + end.draws.below(retransmitUs)
+      // Each arrival takes the first segment, so the stalled ones must go before those that are still in transit.
       const inTransit = end.travelling.splice(0)
       for (const segment of waiting) send(end, peer, segment)
       end.travelling = end.travelling.concat(inTransit)
     }
   }
-  weather.onHealed.add(retransmit)
+  conditions.onHealed.add(retransmit)
 
   return { send, reset }
 }

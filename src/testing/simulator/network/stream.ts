@@ -24,7 +24,7 @@ export interface Streams {
 }
 
 export function createStreams(core: SimulationContext, isUp: (host: string) => boolean): Streams {
-  const { weather } = core
+  const { conditions } = core
   const delivery = createDelivery(core.scheduler)
   const { open, flush, fail, retire } = delivery
   const { send, reset } = createWire(core, isUp, delivery)
@@ -53,7 +53,7 @@ export function createStreams(core: SimulationContext, isUp: (host: string) => b
   function drop(end: StreamEnd): void {
     if (end.over || end.peer === undefined) return
     // The kernel sends either FIN or RST, so even a clean end can cut a message in half.
-    const isGraceful = weather.rough && !end.sentEnd && end.draws.happens(0.5)
+    const isGraceful = conditions.rough && !end.sentEnd && end.draws.happens(0.5)
     if (isGraceful) send(end, end.peer, 'end')
     else reset(end, end.peer)
     retire(end)

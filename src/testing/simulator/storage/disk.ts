@@ -43,14 +43,15 @@ const roots = ['', '/', '.'] as const
 const times = { quick: 30, sync: 2_000 } as const
 
 export function createDisk(core: SimulationContext, machine: string): MachineDisk {
-  const { scheduler, weather } = core
+  const { scheduler, conditions } = core
+  // Processes see `names`. It always equals `durableNames` with `changes` applied in order.
   let names = new Map<string, FileNode>()
   let durableNames = new Map<string, FileNode>()
   let changes: NameChange[] = []
   const folders = new Set<string>(roots)
   const statusOf = fileStatuses()
   const lock = folderLocks(makeDirectory)
-  const faults = weather.diskOf(machine)
+  const faults = conditions.diskOf(machine)
   const crashDraws = randomStream(core.key, `disk crash of ${machine}`)
 
   function change(folderPaths: readonly string[], apply: NameChange['apply']): void {
@@ -105,10 +106,10 @@ export function createDisk(core: SimulationContext, machine: string): MachineDis
     function operation<Value>(baseUs: number, kind: string, work: () => Value): Promise<Value> {
       if (!owner.alive) return never()
       return new Promise((resolve, reject) => {
-        const delayUs = weather.diskUs(machine, baseUs, draws)
+        const delayUs = conditions.diskUs(machine, baseUs, draws)
         const begin = (): void => void scheduler.after(owner, delayUs, kind, finish)
         function finish(): void {
-          if (weather.waitsForDisk(machine, begin)) return
+          if (conditions.waitsForDisk(machine, begin)) return
           try {
             resolve(work())
           } catch (error) {

@@ -2,6 +2,9 @@
  * Schedules SQL batches. A batch waits for earlier batches of its connection, and then for the file's write lock. It runs in
  * one event at the end of its commit window, and its result arrives after a delay. Several writes share a commit, and reads
  * never wait for the lock.
+ *
+ * A connection is `busy` from `pump` until it has its answer. A write goes through `begin`, then `waitForLock` while another
+ * connection is the file's `writer`, then `enterWindow`, which takes the lock, and `commit`, which releases it.
  */
 import {
   type HoldfastError,
@@ -66,7 +69,7 @@ export const sqlTimes = {
 export const lockPollUs: number = 5_000
 
 export function createSqlQueue(core: SimulationContext, machine: string): SqlQueue {
-  const { scheduler, weather } = core
+  const { scheduler, conditions } = core
 
   function after(
     connection: Connection,
@@ -75,7 +78,7 @@ export function createSqlQueue(core: SimulationContext, machine: string): SqlQue
     run: () => void,
     digest = 0,
   ): void {
-    const delayUs = weather.diskUs(machine, baseUs, connection.draws)
+    const delayUs = conditions.diskUs(machine, baseUs, connection.draws)
     scheduler.after(connection.owner, delayUs, kind, run, digest)
   }
 
@@ -115,7 +118,8 @@ export function createSqlQueue(core: SimulationContext, machine: string): SqlQue
 
   function enterWindow(shared: SharedFile, connection: Connection): void {
     shared.writer = connection
-    const groupMax = weather.rough ? 1 + connection.draws.below(8) : 256
+    const groupMax = conditions.rough ? 1 + connection.draws.below(8) : 256
+    // The group ends before the first read, which must not see the writes that were sent after it.
     const read = connection.queue.findIndex(({ batch }) => batch.mode === 'read')
     const writes = read < 0 ? connection.queue.length : read
     const group = connection.queue.slice(0, Math.min(groupMax, writes))
@@ -124,7 +128,7 @@ export function createSqlQueue(core: SimulationContext, machine: string): SqlQue
     const baseUs = full ? sqlTimes.commit : sqlTimes.relaxedCommit
     const start = (): void =>
       after(connection, baseUs, 'sql commit', () => {
-        if (!weather.waitsForDisk(machine, start)) commit(shared, connection, group, full)
+        if (!conditions.waitsForDisk(machine, start)) commit(shared, connection, group, full)
       })
     start()
   }
@@ -156,14 +160,14 @@ export function createSqlQueue(core: SimulationContext, machine: string): SqlQue
     full: boolean,
   ): void {
     const batches = group.map(({ batch }) => batch)
-    const faults = weather.diskOf(machine)
+    const faults = conditions.diskOf(machine)
     const { draws } = connection
     const hits = (share: number): boolean => share > 0 && draws.happens(share)
-    const results = hits(faults.fullShare)
-      ? batches.map(() => failedWith(new UnavailableError(`${shared.path}: no space left`)))
-      : full && hits(faults.syncFailureShare)
-        ? commitInDoubt(shared, batches)
-        : shared.file.write(batches, full)
+    let results: readonly BatchResult[]
+    if (hits(faults.fullShare))
+      results = batches.map(() => failedWith(new UnavailableError(`${shared.path}: no space left`)))
+    else if (full && hits(faults.syncFailureShare)) results = commitInDoubt(shared, batches)
+    else results = shared.file.write(batches, full)
     shared.writer = undefined
     if (results.some(({ kind }) => kind === 'applied')) {
       core.progress.recordCommit()
@@ -187,12 +191,12 @@ export function createSqlQueue(core: SimulationContext, machine: string): SqlQue
     for (const connection of shared.connections) {
       for (const topic of topics) {
         for (const wake of connection.topics.get(topic) ?? []) {
-          if (connection.draws.happens(weather.hintLoss)) continue
+          if (connection.draws.happens(conditions.hintLoss)) continue
           const deliver = (): void => {
             if (connection.topics.get(topic)?.has(wake)) wake()
           }
           after(connection, sqlTimes.hint, 'hint', deliver)
-          if (weather.rough && connection.draws.happens(1 / 32)) {
+          if (conditions.rough && connection.draws.happens(1 / 32)) {
             after(connection, sqlTimes.hint * 10, 'hint', deliver)
           }
         }

@@ -37,7 +37,7 @@ export interface SqlDisk {
 const batchesMax = 10_000
 const bytesMax = 67_108_864
 export function createSqlDisk(core: SimulationContext, machine: string): SqlDisk {
-  const { scheduler, weather } = core
+  const { scheduler, conditions } = core
   const files = new Map<string, SharedFile>()
   const { pump } = createSqlQueue(core, machine)
   const crashDraws = randomStream(core.key, `sql crash of ${machine}`)
@@ -119,7 +119,7 @@ export function createSqlDisk(core: SimulationContext, machine: string): SqlDisk
           reject(error)
         }
       }
-      const delayUs = weather.diskUs(machine, sqlTimes.commit, draws)
+      const delayUs = conditions.diskUs(machine, sqlTimes.commit, draws)
       scheduler.after(owner, delayUs, 'sql open', attempt)
     })
   }

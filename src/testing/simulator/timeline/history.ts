@@ -71,7 +71,7 @@ export function createHistory(core: SimulationContext): RecordedHistory {
     if (entries.length >= operationsMax) {
       throw new ConfigurationError(`a history holds at most ${operationsMax} operations`)
     }
-    const owner = core.scheduler.current() ?? core.nature
+    const owner = core.scheduler.current() ?? core.environment
     const name = names.acquire(owner)
     const inputText = shortText(input)
     const operation: Entry['operation'] = {

@@ -1,6 +1,9 @@
 /**
  * Detects a workflow function that reads the real clock or real randomness. The globals are replaced only during a turn of the
  * function, and every replacement returns what the original does.
+ *
+ * A turn is one stretch in which a workflow function runs, between two of its waits. Globals belong to the whole process, so
+ * the state below is shared by all tests: the first guard or turn replaces them, and the last one restores them.
  */
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
@@ -169,6 +172,7 @@ function onRead(call: string, remedy: string, called: Callable): void {
   if (turn === undefined || turn.violation !== undefined) return
   const frames = framesBelow(called)
   const caller = frames.find((frame) => !frame.includes('(<anonymous>)')) ?? ''
+  // Node's own modules read the clock, as when they set a timer.
   if (/[( ]node:/.test(caller)) return
   if (frames.some((frame) => telemetryFrame.test(frame.replaceAll('\\', '/')))) return
   const userFrame = frames.find((frame) => !/node_modules|[( ]node:|\(<anonymous>\)/.test(frame))

@@ -1,5 +1,9 @@
 /**
  * One run of a crash test's scenario, with at most one restart of its process or one faulty request.
+ *
+ * A point is a place where the process can fail, such as "before handler X ran". The first trial has no point and only lists
+ * them. Each later trial counts the points until it reaches its own, and injects its fault there. After a crash or a deploy, a
+ * second process continues on the same store. Then the scenario's `check` decides.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { DeadlineExceededError, InvalidArgumentError } from '../../../core/errors/errors.ts'
@@ -71,9 +75,13 @@ export class Trial<App, Result> {
   #reject: (error: Error) => void = () => {}
   #abortReason: Error | undefined
   #process: TestProcess | undefined
+  /** How the first process has ended, once it has reached the point. */
   #restart: Restart | undefined
+  /** Set once the scenario's `run` has returned. Otherwise the second process calls it again, as a client would retry. */
   #runResult: { readonly result: Result } | undefined
+  /** The method of the scenario that is running, for the message of a failure. */
   #stage = ''
+  /** True until the fault is injected, or the first process has ended. */
   #isCounting = true
 
   constructor(scenario: CrashScenario<App, Result>, options: TrialOptions) {

@@ -72,6 +72,7 @@ function findSkipped(
   openTakes: readonly TakeInterval[],
 ): Conflict | undefined {
   const later = taken.toSorted((a, b) => compare(b.putFrom, a.putFrom))
+  /** For each untaken value, the value that was put after it and taken soonest. It must have been removed by then. */
   const goneBy: Lifetime[] = []
   let next = 0
   let soonest: Lifetime | undefined
@@ -104,6 +105,8 @@ function findFalseEmpty(
   untaken: readonly Lifetime[],
   { empties, openTakes }: Lifetimes,
 ): Conflict | undefined {
+  // `freeFrom` gives the first time from its argument on at which no taken value must be in the queue. That time `fits` if
+  // enough open takes have been called to remove the untaken values too.
   const { freeFrom } = computeOccupancy(taken)
   const putBefore = (time: number): number => countWhile(untaken, (stay) => stay.putUntil < time)
   const fits = (time: number): boolean => putBefore(time) <= calledBy(openTakes, time)

@@ -55,7 +55,13 @@ function findConflict({ stays, empties }: Lifetimes): Conflict {
   return toConflict(findUnnested(stays.filter(({ putUntil, takeFrom }) => putUntil < takeFrom)))
 }
 
-/** Returns lifetimes that cannot be nested, or `[]` if all can. */
+/**
+ * Returns lifetimes that cannot be nested, or `[]` if all can.
+ *
+ * A value is certainly in the stack from the end of its put to the start of its take. Those times are the `instants`, and all
+ * ranges are ranks among them. `covered` counts the values that are in the stack at each instant. A range is split at an
+ * instant with none, and otherwise loses its bottom value and is examined again.
+ */
 function findUnnested(unsorted: readonly Lifetime[]): readonly Lifetime[] {
   const stays = unsorted.toSorted((a, b) => compare(a.putUntil, b.putUntil))
   const instants = Float64Array.from(

@@ -73,6 +73,9 @@ export function checkLinearizability<State, Input, Output>(
   const totals = { operations: history.length, partitions: parts.length }
   let steps = 0
 
+  const isLate = (): boolean =>
+    nowMs !== undefined && timeoutMs !== undefined && nowMs() - startedMs > timeoutMs
+
   function buildReport(
     verdict: Verdict,
     details: Partial<LinearizabilityReport> = {},
@@ -81,10 +84,8 @@ export function checkLinearizability<State, Input, Output>(
   }
 
   function unknown(spent: Spent): LinearizabilityReport {
-    const undecided: string[] = []
-    for (const { key, state } of parts) {
-      if (state !== 'ok' && undecided.push(key) === undecidedMax) break
-    }
+    const open = parts.filter(({ state }) => state !== 'ok')
+    const undecided = open.slice(0, undecidedMax).map(({ key }) => key)
     return buildReport('unknown', { spent, undecided })
   }
 
@@ -96,6 +97,7 @@ export function checkLinearizability<State, Input, Output>(
     return verdict
   }
 
+  // Queues and stacks can decide most histories without a search.
   for (const part of model.conflict === undefined ? [] : parts) {
     steps += part.places.length
     const reason = findConflict(part, history, model)
@@ -106,9 +108,7 @@ export function checkLinearizability<State, Input, Output>(
       part.search.advance(evidenceSteps)
       return buildReport('violation', { evidence: { ...buildEvidence(part, model), reason } })
     }
-    if (nowMs !== undefined && timeoutMs !== undefined && nowMs() - startedMs > timeoutMs) {
-      return unknown('time')
-    }
+    if (isLate()) return unknown('time')
   }
   let waiting = parts.filter(({ state }) => state === 'waiting')
   for (let slice = firstSlice; waiting.length > 0; slice = Math.min(slice * 2, sliceMax)) {
@@ -123,9 +123,7 @@ export function checkLinearizability<State, Input, Output>(
         delete part.search
       } else if (verdict === 'full') abandonLargest(waiting)
       else if (steps >= stepsMax) return unknown('steps')
-      if (nowMs !== undefined && timeoutMs !== undefined && nowMs() - startedMs > timeoutMs) {
-        return unknown('time')
-      }
+      if (isLate()) return unknown('time')
     }
     waiting = waiting.filter(({ state }) => state === 'waiting')
   }

@@ -49,6 +49,8 @@ export function createSearch<State, Input, Output>(
   const best = createBestOrder(remaining.count)
   let bestStuck: number[] = []
 
+  // The order so far, as a stack of `depth` operations. Typed arrays hold it, because a search takes up to a billion steps.
+  // For each: its number, whether it is a read that has no alternative to try, and the model's state before it.
   const stackOperation = new Int32Array(remaining.count)
   const stackIsFixed = new Uint8Array(remaining.count)
   /** The largest completed operation placed, at each depth. */
@@ -56,8 +58,9 @@ export function createSearch<State, Input, Output>(
   const stackState: State[] = []
   let depth = 0
   let state = model.initial
-  /** An entry or, past the first return, `-1 - n` for open operation n. */
+  /** The next candidate at this depth: an entry or, past the first return, `-1 - n` for open operation n. */
   let cursor = next[0] ?? 0
+  /** Whether an operation was just placed, so the configuration has yet to be looked up among the visited ones. */
   let isNewState = true
   let stepsTaken = 0
 
@@ -112,7 +115,7 @@ export function createSearch<State, Input, Output>(
     }
   }
 
-  /** @returns false if there is nothing left to undo. */
+  /** Undoes the last choice, and moves the cursor to the candidate after it. @returns false if there is nothing left to undo. */
   function backtrack(): boolean {
     recordBest()
     while (depth > 0) {
@@ -150,9 +153,13 @@ export function createSearch<State, Input, Output>(
     const called = operations[completed + open]?.calledAt ?? 0
     if (called > (time[remaining.firstReturn()] ?? 0)) return undefined
     cursor = -1 - (openNext[open] ?? 0)
+    // Of two open operations with equal inputs, the earlier goes first.
     const earlier = equivalent[open] ?? -1
-    const earlierDone = earlier < 0 || ((done.openWords[earlier >> 5] ?? 0) >> (earlier & 31)) & 1
-    return earlierDone ? completed + open : nextCandidate()
+    return earlier < 0 || isOpenPlaced(earlier) ? completed + open : nextCandidate()
+  }
+
+  function isOpenPlaced(open: number): boolean {
+    return (((done.openWords[open >> 5] ?? 0) >> (open & 31)) & 1) === 1
   }
 
   function afterOpen(): boolean {
@@ -164,9 +171,11 @@ export function createSearch<State, Input, Output>(
     if (number === undefined) return backtrack() ? undefined : 'violation'
     const operation = operations[number]
     if (operation === undefined) return undefined
+    // This would hide the open operation before it, and the same order without that one is tried anyway.
     if (overwrites[number] === 1 && afterOpen()) return undefined
     const after = model.step(state, operation.input, operation.output)
     if (after === undefined) return undefined
+    // An open operation need not happen, so one without an effect adds nothing.
     if (number >= completed && model.equal(after, state)) return undefined
     place(number, after, false)
     isNewState = true

@@ -39,6 +39,7 @@ export function createMemo<State>(
   let size = 0
   /** An open-addressing table of entry numbers plus one. It is at most half full. */
   let table = new Int32Array(64)
+  // Entry n has `hashes[n]`, `states[n]`, and its set in `words` from `offsets[n]` up to `offsets[n + 1]`.
   let hashes = new Int32Array(32)
   let offsets = new Float64Array(33)
   let words = new Int32Array(128)
@@ -69,7 +70,7 @@ export function createMemo<State>(
     offsets[size + 1] = at + done.openWords.length
   }
 
-  function freeCapacity(): void {
+  function growIfFull(): void {
     if (size + 1 < hashes.length) return
     hashes = resize(hashes, hashes.length * 2)
     const larger = new Float64Array(hashes.length + 1)
@@ -105,7 +106,7 @@ export function createMemo<State>(
       table[slot] = size + 1
       states.push(state)
       size += 1
-      freeCapacity()
+      growIfFull()
       return 'new'
     },
     get size() {
