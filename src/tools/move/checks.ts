@@ -257,6 +257,7 @@ export async function requireStopped(
   const startMs = clock.monotonicMs()
   for (;;) {
     const waitedMs = clock.monotonicMs() - startMs
+    // A connection shows a process if it stays open, and a lease does if it is new or has been renewed.
     const isRunning = ({ id, endsAtMs }: Activity): boolean =>
       endsAtMs === undefined
         ? waitedMs >= closingMs
@@ -268,9 +269,11 @@ export async function requireStopped(
       )
     }
     const nowMs = await store.nowMs()
-    const open = current.find(({ id, endsAtMs }) =>
-      endsAtMs === undefined ? true : endsAtMs > nowMs && waitedMs < watchMs && !watched.has(id),
-    )
+    const open = current.find(({ id, endsAtMs }) => {
+      if (endsAtMs === undefined) return true
+      const mayBeRenewed = endsAtMs > nowMs && !watched.has(id)
+      return mayBeRenewed && waitedMs < watchMs
+    })
     if (open === undefined) return current
     waiting(`checking whether ${open.what} on ${store.title} is still alive`)
     await sleep(timers, pollMs)

@@ -87,7 +87,10 @@ async function* readMarkers(
   const from = `FROM ${table} WHERE ${where} ORDER BY ${key.join(', ')}`
   const starts = isGrouped ? await listPaths(database, namespace, table, first) : [`${namespace}/`]
   for (const start of starts) {
-    for (let [path, after] = [start, '']; ; ) {
+    // The cursor is the key of the last row.
+    let path = start
+    let after = ''
+    for (;;) {
       const values = isGrouped ? [path, after] : [path, `${namespace}0`, path, after]
       const rows = await readPage(database, { columns, large, from, values })
       const last = rows.at(-1)

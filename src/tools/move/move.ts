@@ -1,6 +1,8 @@
 /**
  * Moves a namespace from one engine to another: checks, marks both sides so that no node starts, copies, compares, and opens the
  * target. Every step is safe to repeat, so the same call continues after a crash.
+ *
+ * `plan.ts` decides from the marks of both sides where a move stands, and `run.ts` describes those marks and changes them.
  */
 
 import { type MovablePort, type MoveMark, parseMark } from '../../core/ports/transfer/move-mark.ts'
@@ -99,6 +101,7 @@ async function moveBetween(
     await source.prepare([])
     await markSource(move, 'left')
   } else if (plan.step !== 'none') {
+    // Once the copy has begun, the target holds the move's own data, so the checks for an empty target no longer apply.
     const hasBegun = plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined
     if (!hasBegun) replaced = await checkData(move, marks.targetMark)
     const checkSourceAgain = await checkProcesses(move, hasBegun)
@@ -113,20 +116,34 @@ async function moveBetween(
       claim.release,
     )
   }
+  const outcome = { summaries, replaced, kept, sourceMark: marks.sourceMark }
+  if (plan.step === 'none' && databasesOf(move)) await source.prepare([])
+  return buildReport(move, outcome)
+}
+
+interface MoveOutcome extends Pick<MoveReport, 'summaries' | 'replaced'> {
+  /** The search indexes in which the target is ahead. */
+  readonly kept: readonly string[]
+  /** As it was before this call. */
+  readonly sourceMark: MoveMark
+}
+
+async function buildReport(move: Move, outcome: MoveOutcome): Promise<MoveReport> {
+  const { namespace, source, target, ports, options } = move
+  const { summaries, replaced, kept, sourceMark } = outcome
   const { offers } = target.driver
   const copied = [
     ...Object.values(markerLeftovers),
     ...(databasesOf(move) ? Object.values(tableLeftovers) : []),
     ports.includes('jobs') && stepRecordsLeftover,
   ]
-  if (plan.step === 'none' && databasesOf(move)) await source.prepare([])
   const moved = [...(await listMovedIndexes(move)).keys()]
   const oldIndexes = summaries && revivesTarget(options) ? await listIndexes(target, namespace) : []
-  const leftovers = (await source.leftovers()).filter(({ what }) =>
-    what === ratesLeftover.what
-      ? !ports.includes('rates') && marks.sourceMark.ports.rates?.state !== 'left'
-      : target.database === undefined || !copied.includes(what),
-  )
+  const haveRatesMoved = ports.includes('rates') || sourceMark.ports.rates?.state === 'left'
+  const leftovers = (await source.leftovers()).filter(({ what }) => {
+    if (what === ratesLeftover.what) return !haveRatesMoved
+    return target.database === undefined || !copied.includes(what)
+  })
   return {
     ports,
     summaries,

@@ -1,5 +1,6 @@
 /**
- * Decides from the marks of both sides whether a command begins a move, continues one, or has nothing to do.
+ * Decides from the marks of both sides whether a command begins a move, continues one, or has nothing to do. `run.ts` describes
+ * the states of a mark. Both sides of one move have its id.
  */
 
 import { CapabilityMissingError, ConfigurationError } from '../../core/errors/errors.ts'
@@ -55,12 +56,13 @@ export function planMove(input: PlanInput): Plan {
   const leaving = portsIn(sourceMark, 'leaving')
   if (leaving[0] !== undefined) {
     const id = sourceMark.ports[leaving[0]]?.id ?? ''
-    const isSame = input.ports === undefined || leaving.every((port) => wanted.includes(port))
-    const isWhole = input.ports?.every((port) => leaving.includes(port) || hasArrived(port)) ?? true
-    if (isSame && isWhole && leaving.every(hasArrived))
-      return { step: 'finish', ports: leaving, id }
-    if (isSame && isWhole && targetMark.run?.id === id)
-      return { step: 'continue', ports: leaving, id }
+    // A command that names ports must name all that are leaving, and no others that have yet to move.
+    const namesAll = input.ports === undefined || leaving.every((port) => wanted.includes(port))
+    const namesNoOthers =
+      input.ports?.every((port) => leaving.includes(port) || hasArrived(port)) ?? true
+    const isSameMove = namesAll && namesNoOthers
+    if (isSameMove && leaving.every(hasArrived)) return { step: 'finish', ports: leaving, id }
+    if (isSameMove && targetMark.run?.id === id) return { step: 'continue', ports: leaving, id }
     throw new ConfigurationError(
       `another move of "${namespace}" (${leaving.join(', ')}) from ${source.place} to ${peerOf(sourceMark, leaving[0])} is ` +
         'running or unfinished; let that command finish, or give it up with --unlock',
@@ -70,6 +72,7 @@ export function planMove(input: PlanInput): Plan {
   const left = wanted.filter((port) => markOf(sourceMark, port)?.state === 'left')
   const ports = wanted.filter((port) => !left.includes(port))
   const elsewhere = left.find((port) => !hasArrived(port))
+  // A move of all ports skips those that went to another store, as long as it has data left to move.
   if (elsewhere && (input.ports !== undefined || hasNoDataPorts(ports))) {
     const peer = peerOf(sourceMark, elsewhere)
     const advice =
@@ -89,7 +92,8 @@ export function planMove(input: PlanInput): Plan {
       `${target.title} is itself the source of an unfinished move to ${peerOf(targetMark, departing)}; finish that, or give it up with --unlock`,
     )
   }
-  if (arriving[0] !== undefined && !(replace && arriving.every((port) => ports.includes(port)))) {
+  const replacesArriving = replace && arriving.every((port) => ports.includes(port))
+  if (arriving[0] !== undefined && !replacesArriving) {
     if (targetMark.ports[arriving[0]]?.id === sourceMark.ports[arriving[0]]?.id) {
       throw new ConfigurationError(
         `${target.title} holds the incomplete copy of a move that was given up (${arriving.join(', ')}); to delete it and begin again, add --replace`,

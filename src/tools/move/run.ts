@@ -1,5 +1,16 @@
 /**
  * The part of a move that changes data: marks both sides, copies, compares, and opens the target.
+ *
+ * A mark is one value in each store, with a state for each port. Nodes refuse a port unless it is unmarked, `open` or `arrived`.
+ * The marks change in this order, so that no crash leaves a port usable on both sides:
+ *
+ *   source    target
+ *   leaving                no node starts on the source, and a second check finds any that has just started
+ *   leaving   arriving     the data is copied and compared, with a checkpoint in the target's mark
+ *   leaving   arrived      nodes may start on the target
+ *   left      arrived
+ *
+ * `claim` writes the target's mark, and keeps a second command out. Call `claim.confirm` before each write to the target.
  */
 
 import { errorMessage } from '../../core/errors/describe-error.ts'
@@ -68,21 +79,8 @@ export async function run(
     run: plan.step === 'continue' ? before : { id, ports },
   }))
   if (plan.step === 'begin') {
-    const unmarked = parseMark(sourceText)
-    const marked = JSON.stringify(withPorts(unmarked, move, 'leaving', move.target.place))
-    if (!(await source.swapMark(sourceText, marked))) {
-      const isSame = (parseMark(await source.readMark()) as TargetMark).run?.id === id
-      await claim.update((mark) => ({ ...mark, run: before }))
-      throw isSame
-        ? sameStoreError()
-        : new StoreBusyError(`another "holdfast move" has just begun on ${source.title}`)
-    }
-    // A process that started since the first check has not read the mark.
-    await checkSourceAgain().catch(async (error: unknown) => {
-      await source.swapMark(marked, JSON.stringify(unmarked))
-      await claim.update((mark) => ({ ...mark, run: before }))
-      throw error
-    })
+    const abandon = () => claim.update((mark) => ({ ...mark, run: before }))
+    await closeSource(move, sourceText, checkSourceAgain, abandon)
   }
   try {
     if (claim.mark().run?.checkpoint === undefined) {
@@ -98,6 +96,35 @@ export async function run(
       { cause },
     )
   }
+}
+
+/**
+ * Marks the source as `leaving`, unless its mark has changed since it was read, or a process has started on it.
+ * @param abandon removes the move from the target's mark.
+ */
+async function closeSource(
+  move: Move,
+  sourceText: string | undefined,
+  checkSourceAgain: () => Promise<unknown>,
+  abandon: () => Promise<void>,
+): Promise<void> {
+  const { id, source, target } = move
+  const unmarked = parseMark(sourceText)
+  const marked = JSON.stringify(withPorts(unmarked, move, 'leaving', target.place))
+  const isMarked = await source.swapMark(sourceText, marked)
+  if (!isMarked) {
+    // If the source shows what was just written to the target, two addresses name one store.
+    const isSame = (parseMark(await source.readMark()) as TargetMark).run?.id === id
+    await abandon()
+    if (isSame) throw sameStoreError()
+    throw new StoreBusyError(`another "holdfast move" has just begun on ${source.title}`)
+  }
+  // A process that started since the first check has not read the mark.
+  await checkSourceAgain().catch(async (error: unknown) => {
+    await source.swapMark(marked, JSON.stringify(unmarked))
+    await abandon()
+    throw error
+  })
 }
 
 function withPorts<Mark extends MoveMark>(
@@ -123,11 +150,17 @@ export async function markSource(move: Move, state: 'leaving' | 'left'): Promise
     (port) => mark.ports[port]?.id === id && mark.ports[port].state !== 'open',
   )
   const next = JSON.stringify(withPorts(mark, move, state, target.place))
-  if (isOurs && (next === text || (await source.swapMark(text, next)))) return
+  const isMarked = isOurs && (next === text || (await source.swapMark(text, next)))
+  if (isMarked) return
   throw new ConfigurationError(`${source.title} was unlocked during the move`)
 }
 
-/** No node can start on the source any more, so its versions and fencing tokens are final. */
+/**
+ * Marks the target as `arriving`, with the first checkpoint.
+ *
+ * No node can start on the source any more, so its versions and fencing tokens are final. Those of the target come from its
+ * clock, and must be higher. If that clock is far behind, the `gap` becomes an offset that nodes add to every number.
+ */
 async function markTarget(move: Move, claim: Claim, keptIndexes: readonly string[]): Promise<void> {
   const { source, target, options } = move
   const sourceMark = parseMark(await source.readMark())
@@ -176,8 +209,9 @@ async function markTarget(move: Move, claim: Claim, keptIndexes: readonly string
   })
 }
 
+/** Copies and compares. The collections and search indexes continue at their checkpoints, and all else is safe to repeat. */
 async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[]> {
-  const { source, target, kinds, progress, options } = move
+  const { target, kinds, progress, options } = move
   const checkpoint = claim.mark().run?.checkpoint as Checkpoint
   const save = (change: Partial<Checkpoint>): Promise<void> =>
     claim.update(({ run, ...mark }) => ({
@@ -248,14 +282,27 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
       `the two sides differ: ${difference}. A process may still be using one of them; the next attempt copies everything again`,
     )
   }
+  await openTarget(move, claim, checkpoint, additionsUntilMs)
+  return rates > 0 ? [...summaries, { kind: 'rates', names: rates, counts: {} }] : summaries
+}
+
+/** Lets nodes start on the target, once both sides are known to be equal. */
+async function openTarget(
+  move: Move,
+  claim: Claim,
+  { highest, gap }: Checkpoint,
+  additionsUntilMs: number,
+): Promise<void> {
+  const { source, target, progress, options } = move
   const behindMs =
-    Number((BigInt(checkpoint.highest) - gap) / numbersPerMs) + 1 - (await target.nowMs())
+    Number((BigInt(highest) - BigInt(gap)) / numbersPerMs) + 1 - (await target.nowMs())
   if (behindMs > 0) {
     progress("waiting for the target's clock to pass the source's fencing tokens")
     await sleep(options.runtime.timers, behindMs)
   }
   for (const port of move.copiedPorts.filter(isRecordPort))
     await target.clearSpace(placementSpace(port))
+  // This changes nothing, but throws if the source was unlocked during the copy and may be in use again.
   await markSource(move, 'leaving')
   const complete = databasesOf(move) && { database: undefined, search: undefined }
   await claim.update((mark) => ({
@@ -272,5 +319,4 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     run: undefined,
   }))
   await markSource(move, 'left')
-  return rates > 0 ? [...summaries, { kind: 'rates', names: rates, counts: {} }] : summaries
 }

@@ -92,7 +92,8 @@ export async function planSearch(move: Move, isReturn: boolean): Promise<SearchP
     const newest = await findNewestVersion(target, existing.get(name))
     if (newest === 0) continue
     const isAhead = isReturn && newest > (await findNewestVersion(source, shards))
-    ;(isAhead ? kept : replaced).push(name)
+    if (isAhead) kept.push(name)
+    else replaced.push(name)
   }
   if (replaced.length === 0 || options.replace) return { replaced, kept }
   throw new ConfigurationError(

@@ -1,5 +1,8 @@
 /**
  * The rows of a namespace in the SQL tables that `Transfer.clear` leaves. Each table names its owner in one of a few forms.
+ *
+ * One form is ambiguous: `shop/eu/mail` is `eu/mail` of `shop`, or `mail` of `shop/eu`. A node stores a claim for such a name,
+ * with the length of its namespace. Rows with an ambiguous name and no claim are reported, and never deleted.
  */
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
 import { joinedNamesSpace } from '../../core/ports/queue-store.ts'
@@ -132,8 +135,8 @@ export class RowFinder {
           const text = kind === 'outbox' ? path.replace(/(\.dead)+$/, '') : path
           const owner = claims.get(`${kind}/owner/${text}`)?.owner
           const isPlain = !path.includes('/', namespace.length + 1)
-          if (owner === undefined ? isPlain : owner === namespace.length)
-            candidates.push(equal(table, column, path))
+          const isOwn = owner === undefined ? isPlain : owner === namespace.length
+          if (isOwn) candidates.push(equal(table, column, path))
           else if (owner === undefined) ambiguous.add(path)
         }
       }

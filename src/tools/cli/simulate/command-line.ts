@@ -81,6 +81,7 @@ function toRequest(values: Values, target: string, targets: readonly string[]): 
   }
   const isUnbounded = minutes !== undefined || ledger !== undefined
   const isOneSeed = plan !== undefined || (seed !== undefined && minutes === undefined)
+  const boundedSeeds = isOneSeed ? 1 : 100
   return {
     target,
     minutes,
@@ -88,7 +89,7 @@ function toRequest(values: Values, target: string, targets: readonly string[]): 
     html,
     ledger,
     firstSeed: seed ?? 1,
-    seeds: seeds ?? (isUnbounded ? Number.POSITIVE_INFINITY : isOneSeed ? 1 : 100),
+    seeds: seeds ?? (isUnbounded ? Number.POSITIVE_INFINITY : boundedSeeds),
     workers: values.workers ?? Math.min(availableParallelism(), 16),
     faults: values.faults === undefined ? undefined : toFaultKinds(values.faults),
     plan: plan === undefined ? undefined : readFixture(plan),

@@ -86,6 +86,10 @@ interface Pool extends SeedPoolEvents {
   isAfterFailure(index: number): boolean
 }
 
+/**
+ * Runs one thread until it exits. The thread sends `ready` whenever it wants a batch, and `begun` and `ran` around each seed. If
+ * it sends nothing for `seedSecondsMax`, its current seed has hung.
+ */
 function runThread(request: SimulateRequest, pool: Pool): Promise<void> {
   const worker = new Worker(new URL('./seed-worker.js', import.meta.url), { workerData: request })
   let current = { index: -1, seed: request.firstSeed }

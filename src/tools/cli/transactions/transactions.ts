@@ -39,7 +39,8 @@ export async function withRecords(
   const { file, engine, namespace, store } = target
   if (file !== undefined && store !== undefined)
     throw new InvalidArgumentError('--file and --store were given; expected one of them')
-  const hasUrl = store !== undefined || (!file && !engine && process.env.HOLDFAST_STORE)
+  const usesEnvironment = !file && !engine && Boolean(process.env.HOLDFAST_STORE)
+  const hasUrl = store !== undefined || usesEnvironment
   if (hasUrl || namespace === undefined) {
     const node = await openNode({
       ...target,
@@ -122,14 +123,13 @@ async function readView(
   { name, id }: WorkEntry,
 ): Promise<TransactionView | undefined> {
   const { transaction, status = '', flags = [] } = (await work.show('saga', name, id)) ?? {}
+  if (transaction === undefined) return undefined
   const allFlags = status === 'discarded' ? [...flags, status] : flags
-  return (
-    transaction && {
-      ...transaction,
-      ...(attentions.includes(status) && { attention: status }),
-      ...(allFlags.length > 0 && { flags: allFlags }),
-    }
-  )
+  return {
+    ...transaction,
+    ...(attentions.includes(status) && { attention: status }),
+    ...(allFlags.length > 0 && { flags: allFlags }),
+  }
 }
 
 const undecidedLine =
@@ -140,8 +140,8 @@ export function show(target: NodeTarget & { readonly json: boolean }, id: string
     const { entries, failures } = await work.find(id)
     for (const entry of entries) {
       const view = await readView(work, entry)
-      const lines =
-        view === undefined ? [] : target.json ? [JSON.stringify(view)] : formatView(view)
+      if (view === undefined) continue
+      const lines = target.json ? [JSON.stringify(view)] : formatView(view)
       for (const line of lines) printLine(line)
     }
     if (failures[0]) return warn(failures[0].message, exitCodeOf[failures[0].outcome])

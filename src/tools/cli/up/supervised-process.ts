@@ -44,42 +44,48 @@ export interface InstanceStatus {
   readonly answeredAtMs: number | undefined
 }
 
-export interface Instance {
-  status(): InstanceStatus
-  start(): void
-  /** Sends a signal to the process, if it lives. @returns `false` if there is none. */
-  signal(name: NodeJS.Signals): boolean
-  /** Sends SIGTERM, and SIGKILL after `drainMs`. Resolves when the process has exited. It is not restarted. */
-  stop(drainMs: number): Promise<void>
-  /** Returns fresh snapshots, or the previous ones if the process does not respond within `timeoutMs`. */
-  snapshots(timeoutMs: number): Promise<Sections>
-  readonly command: ChildIpc['command']
-}
+export class Instance {
+  readonly #options: InstanceOptions
+  readonly #backoff = createRestartBackoff()
+  #state: InstanceState = 'stopped'
+  /** Present in the states `starting`, `ready` and `stopping`. */
+  #child: ChildIpc | undefined
+  /** Pending in the states `resting` and `quarantined`. */
+  #restartTimer: NodeJS.Timeout | undefined
+  #restarts = 0
+  #startedAtMs = 0
+  #httpAddress: string | undefined
+  #lastExit: string | undefined
+  /** An operator has killed the current process, which is no sign of a crash loop. */
+  #wasKilledOnPurpose = false
+  #isPaused = false
+  #lastSnapshots: { readonly atMs?: number; readonly sections: Sections } = { sections: {} }
 
-export function createInstance(options: InstanceOptions): Instance {
-  const { service, name, entry, drivers, dataFolder, log, onChange } = options
-  const backoff = createRestartBackoff()
-  let child: ChildIpc | undefined
-  let state: InstanceState = 'stopped'
-  let restarts = 0
-  let startedAtMs = 0
-  let httpAddress: string | undefined
-  let lastExit: string | undefined
-  let restartTimer: NodeJS.Timeout | undefined
-  let onPurpose = false
-  let paused = false
-  let last: { readonly atMs?: number; readonly sections: Sections } = { sections: {} }
-
-  function setState(next: InstanceState): void {
-    state = next
-    onChange()
+  constructor(options: InstanceOptions) {
+    this.#options = options
   }
 
-  function start(): void {
-    startedAtMs = Date.now()
-    onPurpose = false
-    paused = false
-    child = spawnChild({
+  status(): InstanceStatus {
+    return {
+      instance: this.#options.name,
+      service: this.#options.service,
+      pid: this.#child?.pid ?? null,
+      state: this.#state,
+      restarts: this.#restarts,
+      paused: this.#isPaused,
+      httpAddress: this.#httpAddress,
+      startedAtMs: this.#startedAtMs,
+      lastExit: this.#lastExit,
+      answeredAtMs: this.#lastSnapshots.atMs,
+    }
+  }
+
+  start(): void {
+    const { service, name, entry, drivers, dataFolder, log, output } = this.#options
+    this.#startedAtMs = Date.now()
+    this.#wasKilledOnPurpose = false
+    this.#isPaused = false
+    this.#child = spawnChild({
       entry,
       environment: {
         HOLDFAST_INSTANCE: name,
@@ -93,71 +99,80 @@ export function createInstance(options: InstanceOptions): Instance {
       },
       log(line) {
         log(`${name}: ${line}`)
-        options.output?.(name, line)
+        output?.(name, line)
       },
-      onReady(address) {
-        httpAddress = address
-        if (state !== 'starting') return
-        if (restarts > 0) log(`${name} is back`)
-        setState('ready')
-      },
-      onExit,
+      onReady: (address) => this.#onReady(address),
+      onExit: (reason) => this.#onExit(reason),
     })
-    setState('starting')
+    this.#setState('starting')
   }
 
-  const onExit = (reason: string): void => {
-    child = undefined
-    paused = false
-    httpAddress = undefined
-    lastExit = reason
-    if (state === 'stopping') {
+  /** Sends SIGTERM, and SIGKILL after `drainMs`. Resolves when the process has exited. It is not restarted. */
+  async stop(drainMs: number): Promise<void> {
+    clearTimeout(this.#restartTimer)
+    const child = this.#child
+    if (child === undefined) return this.#setState('stopped')
+    this.#setState('stopping')
+    await terminate(child, drainMs)
+  }
+
+  /** Sends a signal to the process, if it lives. @returns `false` if there is none. */
+  signal(name: NodeJS.Signals): boolean {
+    if (this.#child === undefined) return false
+    if (name === 'SIGKILL') this.#wasKilledOnPurpose = true
+    const wasSent = this.#child.kill(name)
+    if (wasSent && (name === 'SIGSTOP' || name === 'SIGCONT')) {
+      this.#isPaused = name === 'SIGSTOP'
+      this.#options.onChange()
+    }
+    return wasSent
+  }
+
+  /** Returns fresh snapshots, or the previous ones if the process does not respond within `timeoutMs`. */
+  async snapshots(timeoutMs: number): Promise<Sections> {
+    const sections = this.#state === 'ready' ? await this.#child?.snapshots(timeoutMs) : undefined
+    if (sections !== undefined) this.#lastSnapshots = { atMs: Date.now(), sections }
+    return this.#lastSnapshots.sections
+  }
+
+  async command(request: Parameters<ChildIpc['command']>[0]): ReturnType<ChildIpc['command']> {
+    return this.#child?.command(request)
+  }
+
+  #setState(state: InstanceState): void {
+    this.#state = state
+    this.#options.onChange()
+  }
+
+  #onReady(address: string | undefined): void {
+    const { name, log } = this.#options
+    this.#httpAddress = address
+    // A stop may have begun while the process was starting.
+    if (this.#state !== 'starting') return
+    if (this.#restarts > 0) log(`${name} is back`)
+    this.#setState('ready')
+  }
+
+  #onExit(reason: string): void {
+    const { name, log } = this.#options
+    this.#child = undefined
+    this.#isPaused = false
+    this.#httpAddress = undefined
+    this.#lastExit = reason
+    if (this.#state === 'stopping') {
       if (reason !== 'exit 0') log(`${name} did not shut down gracefully (${reason})`)
-      setState('stopped')
+      this.#setState('stopped')
       return
     }
-    const now = Date.now()
-    const restart = backoff.onExit({ atMs: now, livedMs: now - startedAtMs, onPurpose })
+    const atMs = Date.now()
+    const livedMs = atMs - this.#startedAtMs
+    const restart = this.#backoff.onExit({ atMs, livedMs, onPurpose: this.#wasKilledOnPurpose })
     const end = reason === 'exit 0' ? 'ended by itself, and is restarted' : `died (${reason})`
     log(`${name} ${end}${restart.quarantined ? ' again and again: quarantined' : ''}`)
-    restartTimer = setTimeout(() => {
-      restarts += 1
-      start()
+    this.#restartTimer = setTimeout(() => {
+      this.#restarts += 1
+      this.start()
     }, restart.pauseMs)
-    setState(restart.quarantined ? 'quarantined' : 'resting')
+    this.#setState(restart.quarantined ? 'quarantined' : 'resting')
   }
-
-  async function stop(drainMs: number): Promise<void> {
-    clearTimeout(restartTimer)
-    const current = child
-    if (current === undefined) {
-      setState('stopped')
-      return
-    }
-    setState('stopping')
-    await terminate(current, drainMs)
-  }
-
-  const status = (): InstanceStatus => {
-    const pid = child?.pid ?? null
-    const fields = { instance: name, service, pid, state, restarts, paused }
-    return { ...fields, httpAddress, startedAtMs, lastExit, answeredAtMs: last.atMs }
-  }
-  const signal = (signalName: NodeJS.Signals): boolean => {
-    if (child === undefined) return false
-    if (signalName === 'SIGKILL') onPurpose = true
-    if (!child.kill(signalName)) return false
-    if (signalName === 'SIGSTOP' || signalName === 'SIGCONT') {
-      paused = signalName === 'SIGSTOP'
-      onChange()
-    }
-    return true
-  }
-  const snapshots = async (timeoutMs: number): Promise<Sections> => {
-    const sections = state === 'ready' ? await child?.snapshots(timeoutMs) : undefined
-    if (sections !== undefined) last = { atMs: Date.now(), sections }
-    return last.sections
-  }
-  const command: Instance['command'] = async (request) => child?.command(request)
-  return { start, stop, status, signal, snapshots, command }
 }

@@ -9,12 +9,7 @@ import type { DriverNames } from './driver-names.ts'
 import type { Sections } from './ipc-messages.ts'
 import type { Plan } from './plan.ts'
 import { waitUntilReady } from './readiness.ts'
-import {
-  createInstance,
-  type Instance,
-  type InstanceOptions,
-  type InstanceStatus,
-} from './supervised-process.ts'
+import { Instance, type InstanceOptions, type InstanceStatus } from './supervised-process.ts'
 
 export interface Supervisor {
   /** Starts every instance. */
@@ -49,17 +44,19 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
   const { plan, drivers, dataFolder, baseFolder, log } = options
   const changes = subscribers()
   const groups = plan.services.map(({ name: service, entry, instances }) =>
-    Array.from({ length: instances }, (_, index) =>
-      createInstance({
-        service,
-        name: `${service}-${index + 1}`,
-        entry: resolve(baseFolder, entry),
-        drivers,
-        dataFolder,
-        log,
-        output: options.output,
-        onChange: changes.notify,
-      }),
+    Array.from(
+      { length: instances },
+      (_, index) =>
+        new Instance({
+          service,
+          name: `${service}-${index + 1}`,
+          entry: resolve(baseFolder, entry),
+          drivers,
+          dataFolder,
+          log,
+          output: options.output,
+          onChange: changes.notify,
+        }),
     ),
   )
   const all = groups.flat()

@@ -172,7 +172,8 @@ function toTarget(request: ActRequest): WorkTarget {
   const { action, ids, revision, status, since, until, text, tags, group, input } = request
   if (ids === undefined) return {}
   const hasConditions = (since ?? until ?? text ?? tags ?? group ?? input) !== undefined
-  if (ids.length > 0 ? hasConditions : status === undefined)
+  const isValid = ids.length > 0 ? !hasConditions : status !== undefined
+  if (!isValid)
     throw new InvalidArgumentError(`${action} takes either ids, or --status with other filters`)
   if (revision !== undefined && (ids.length !== 1 || status !== undefined))
     throw new InvalidArgumentError('--revision takes one id, and no --status')

@@ -128,6 +128,7 @@ class JobErasure {
       for (const { value, key } of await this.#jobs.journal(this.#name, id, after, pageLength))
         verdicts.add(this.#searchPart(id, value, key))
     }
+    // Only a job that has started can have output.
     for (let after = 0, count = job.startedAtMs === undefined ? 0 : 1; count > 0; after += count) {
       const output = (await this.#jobs.output?.(this.#name, id, after, pageLength)) ?? []
       for (const value of output) verdicts.add(this.#searchPart(id, value))
@@ -145,6 +146,7 @@ class JobErasure {
     let firstCreatedAtMs: number | undefined
     await this.#erasure.handle(item, verdict, async () => {
       const [job] = await this.#jobs.get(this.#name, [id])
+      // The job may have been deleted since the search, or replaced by another with its id, which is searched again.
       if (job === undefined) return async () => 'erased'
       firstCreatedAtMs ??= job.createdAtMs
       const isSuccessor = job.createdAtMs !== firstCreatedAtMs && !parseMeta(job.meta).erased

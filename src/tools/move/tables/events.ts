@@ -59,6 +59,7 @@ export async function hasCursor(
 export const shift = (position: number, offset: number): number =>
   position === 0 ? 0 : position + offset
 
+/** What the target adds to the positions of an aggregate. Once a command is copied, the two first positions give it. */
 async function findOffset({ namespace, from, to }: Databases, path: string): Promise<number> {
   const first = await readEnd(from, path, 'ASC')
   const copied = await readEnd(to, path, 'ASC')
