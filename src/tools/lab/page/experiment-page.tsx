@@ -89,6 +89,11 @@ const faultLabels = {
   slow: ['See a slow clock break it', '看看慢时钟如何打破它'],
 } as const
 
+function goalIcon(index: number, current: number): 'ok' | 'run' | 'dot' {
+  if (index < current) return 'ok'
+  return index === current ? 'run' : 'dot'
+}
+
 /** The tour panel: three steps, each with a checklist of goals and a lesson that appears once they are met. */
 function TourPanel({ player }: PlayerProps): JSX.Element {
   const { tour, counterexample } = player.experiment
@@ -124,7 +129,7 @@ function TourPanel({ player }: PlayerProps): JSX.Element {
             class={at < goal ? 'met' : ''}
             aria-current={at === goal ? 'step' : undefined}
           >
-            <Icon name={at < goal ? 'ok' : at === goal ? 'run' : 'dot'} />
+            <Icon name={goalIcon(at, goal)} />
             {t(item.text)}
           </li>
         ))}

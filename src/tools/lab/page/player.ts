@@ -35,6 +35,7 @@ export class Player {
   readonly isBusy = signal(false)
   #queue = Promise.resolve()
   #frame = 0
+  /** The end of the recording that is being replayed. Without it, playing continues the simulation. */
   #stopAtMs: number | undefined
   #isClosed = false
   #urlUpdatedAtMs = 0
@@ -106,7 +107,8 @@ export class Player {
       await world.act(action)
       this.#show(world, world.nowMs)
       if (this.mode.value === 'stopped') return
-      if (world.scene.progress !== progress && this.#needsUser()) this.mode.value = 'waiting'
+      const hasMetGoal = world.scene.progress !== progress
+      if (hasMetGoal && this.#needsUser()) this.mode.value = 'waiting'
       else if (!reducesMotion || this.mode.value === 'playing') this.#play()
     })
   }
@@ -196,6 +198,7 @@ export class Player {
     this.toast.value = { text, undo }
   }
 
+  /** Whether the step is complete, or its next goal needs an action and not only time. */
   #needsUser(): boolean {
     const goal = currentGoal(this.experiment, this.scene.value)
     return goal === undefined || goal.help !== undefined
@@ -248,7 +251,8 @@ export class Player {
     await world.runTo(Math.floor(nextMs), (scene) => scene.progress !== progress)
     const hasMetGoal = world.scene.progress !== progress
     this.#show(world, hasMetGoal ? world.nowMs : nextMs)
-    if (nextMs < endMs && !(hasMetGoal && this.#needsUser())) return
+    const shouldWait = nextMs >= endMs || (hasMetGoal && this.#needsUser())
+    if (!shouldWait) return
     if (nextMs === runMsMax) this.toast.value = { text: limitText }
     this.mode.value = 'waiting'
     this.#updateUrl()

@@ -156,7 +156,9 @@ export function Find(): JSX.Element {
   // Enter may come before the store's answer, as after a paste.
   const [isEntered, setEntered] = useState(false)
   useEffect(() => {
-    if (!isEntered || (stored === undefined && results[0]?.[0] !== text.trim())) return
+    // An exact name need not wait for the store.
+    const isDecided = stored !== undefined || results[0]?.[0] === text.trim()
+    if (!isEntered || !isDecided) return
     setEntered(false)
     if (results[0] === undefined) return
     location.hash = results[0][2]

@@ -51,6 +51,8 @@ export function Frame({ children }: { readonly children: ComponentChildren }): J
   )
 }
 
+const connectionTexts: Readonly<Record<string, string>> = { live: 'live', lost: 'no answer' }
+
 function TopBar(): JSX.Element {
   const now = view.value
   const live = connection.value === 'live'
@@ -78,7 +80,7 @@ function TopBar(): JSX.Element {
       </b>
       <span role="status" aria-live="off" data-connection={connection.value}>
         <State icon={live ? 'ok' : 'wait'} tone={connection.value === 'lost' ? 'bad' : ''}>
-          {live ? 'live' : connection.value === 'lost' ? 'no answer' : 'opening'}
+          {connectionTexts[connection.value] ?? 'opening'}
           {now && <span class="w"> · {formatTime(now.nowMs)}</span>}
         </State>
       </span>

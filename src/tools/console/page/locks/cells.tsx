@@ -76,7 +76,9 @@ export function Waiters({ row }: Props): JSX.Element {
 export function Evict({ row }: Props): JSX.Element | null {
   const { lease, holders, isStored } = row
   const { holder = '', token, instance = '' } = holders.at(-1) ?? {}
-  if (!mayAct() || holders.length === 0 || (!isStored && token === undefined)) return null
+  // A process evicts by the token, so a lock that the store lacks needs one.
+  const isEvictable = holders.length > 0 && (isStored || token !== undefined)
+  if (!mayAct() || !isEvictable) return null
   const name = visibleText(lockLabel(row))
   const from = holders.length > 1 ? pluralize(holders.length, 'holder') : visibleText(holder)
   const done = `${name} was taken from ${from}.`

@@ -37,6 +37,7 @@ export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
   const { more = 0, hidden = 0, lagMs = Number.POSITIVE_INFINITY } = list ?? {}
   const isCurrent = lagMs <= lagMaxMs
   const rows = selectLockRows(view, list, { text, withInternal })
+  // If the store has more locks than it has listed, those that only processes report may be among them, and must not count twice.
   const held = rows.filter(
     ({ kind, holders, isStored }) =>
       kind !== 'election' && holders.length > 0 && (isStored || more === 0),

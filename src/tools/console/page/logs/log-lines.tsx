@@ -58,9 +58,11 @@ export function LogLines(props: {
   )
 }
 
+const tones: Readonly<Record<string, 'bad' | 'warn'>> = { error: 'bad', warn: 'warn' }
+
 function Row({ line }: { readonly line: Line }): JSX.Element {
   const { atMs, level, process, trace, raw, file, machine, position } = line
-  const tone = level === 'error' ? 'bad' : level === 'warn' ? 'warn' : undefined
+  const tone = tones[level]
   const day = new Date(atMs).toDateString()
   return (
     <tr>

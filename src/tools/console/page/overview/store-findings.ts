@@ -1,5 +1,8 @@
 /**
  * Findings from the store, each with its remedy. They need no running process.
+ *
+ * Each `check…` function is one rule: it takes the counts and health of one name, and returns its findings or none. `hurt` is
+ * the large number beside a finding, with its caption.
  */
 
 import { type Outcomes, recentMs, type WorkHealth } from '../../work/health/types.ts'
@@ -93,18 +96,23 @@ function checkStranded({ kind, name, health }: NameInfo): Finding[] {
   if (health?.stranded === undefined) return []
   const { id, version } = health.stranded
   const { one, many, page } = kinds[kind]
-  const isUnreadable = version === undefined
+  const problem: Pick<Finding, 'hurt' | 'title' | 'remedy'> =
+    version === undefined
+      ? {
+          hurt: ['?', 'unreadable'],
+          title: `A worker of ${name} cannot read its ${many}`,
+          remedy: 'Give all workers the same secrets and release. Their log has the reason.',
+        }
+      : {
+          hurt: [`v${version}`, 'missing'],
+          title: `No worker of ${name} has version ${version}`,
+          remedy: `Deploy a worker with version ${version}, or cancel these ${many}.`,
+        }
   return [
     {
+      ...problem,
       tone: 'bad',
-      hurt: isUnreadable ? ['?', 'unreadable'] : [`v${version}`, 'missing'],
-      title: isUnreadable
-        ? `A worker of ${name} cannot read its ${many}`
-        : `No worker of ${name} has version ${version}`,
       why: `The ${one} ${id} is put back without being run, and there may be more.`,
-      remedy: isUnreadable
-        ? 'Give all workers the same secrets and release. Their log has the reason.'
-        : `Deploy a worker with version ${version}, or cancel these ${many}.`,
       at: [page],
       work: { kind, name, id },
     },
@@ -115,7 +123,9 @@ function checkStranded({ kind, name, health }: NameInfo): Finding[] {
 function isLimited({ limits, workers, leased = 0 }: WorkHealth): boolean {
   if (limits === undefined || workers === undefined) return false
   const { permits = Number.POSITIVE_INFINITY, hasOthers } = limits
-  return permits <= workers.concurrency || (hasOthers && leased < busyShare * workers.concurrency)
+  // If slots are free although work is ready, one of the other limits holds it back.
+  const hasFreeSlots = leased < busyShare * workers.concurrency
+  return permits <= workers.concurrency || (hasOthers && hasFreeSlots)
 }
 
 /** At most one finding: the reason why ready work waits. */
@@ -241,19 +251,23 @@ function checkFailures(info: NameInfo): Finding[] {
   const share = shareOf(recent)
   const before = shareOf(earlier)
   const isRising = share >= Math.max(rising.share, rising.factor * before)
-  if (failedOf(recent) < rising.countMin || !(isRising || share >= rising.alwaysShare)) return []
+  const isSevere = share >= rising.alwaysShare
+  if (failedOf(recent) < rising.countMin) return []
+  if (!isRising && !isSevere) return []
   const percent = (of: number): string => `${Math.round(100 * of)} %`
   const isKnown = totalOf(earlier) > 0
+  const comparison = isKnown ? `, and ${percent(before)} in the hour before` : ''
+  const statusWithErrors = ['failed', 'delayed'].find((status) => counts[status])
   const noun = kind === 'job' ? 'attempts' : 'runs'
   return [
     {
-      tone: share >= rising.alwaysShare ? 'bad' : 'warn',
+      tone: isSevere ? 'bad' : 'warn',
       hurt: [percent(share), 'fail'],
       title:
         isRising && isKnown ? `Failures of ${name} are rising` : `Many ${noun} of ${name} fail`,
-      why: `${formatCount(failedOf(recent))} of ${formatCount(totalOf(recent))} ${noun} failed ${recently}${isKnown ? `, and ${percent(before)} in the hour before` : ''}.`,
+      why: `${formatCount(failedOf(recent))} of ${formatCount(totalOf(recent))} ${noun} failed ${recently}${comparison}.`,
       remedy: 'Read the latest errors, and check the last deploy. Pause the name to save attempts.',
-      ...linkTo(info, counts.failed ? 'failed' : counts.delayed ? 'delayed' : undefined),
+      ...linkTo(info, statusWithErrors),
     },
   ]
 }
@@ -352,12 +366,13 @@ function checkExamples(info: NameInfo): Finding[] {
     const count = counts[status] ?? 1
     const facts = [summary, attempts && pluralize(attempts, 'attempt')].filter(Boolean).join(', ')
     const subject = `${count === 1 ? '' : 'The oldest is '}${id}${facts && ` (${facts})`}`
+    const cause = error ? `: ${error.replace(/\.$/, '')}` : ''
     return {
       tone,
       remedy,
       hurt: [`${formatCount(count)}${isPartial ? '+' : ''}`, status],
       title: `${many(count, kind, status)} in ${name}`,
-      why: `${subject}${error ? `: ${error.replace(/\.$/, '')}` : ''}. ${why}`,
+      why: `${subject}${cause}. ${why}`,
       at: [kinds[kind].page],
       work: count === 1 ? { kind, name, id } : { kind, name, status },
     }

@@ -73,7 +73,8 @@ function Row(props: { readonly process: Process; readonly nowMs: number }): JSX.
     props.process
   const [icon, tone] = stateIcons[shown] ?? ['wait', '']
   const unknown = <span class="q">–</span>
-  const hot = tone === '' ? '' : tone === 'bad' ? 'hot b' : 'hot'
+  const problemClass = tone === 'bad' ? 'hot b' : 'hot'
+  const hot = tone === '' ? '' : problemClass
   return (
     <tr class={`${hot} ${old ? 'old' : ''}`} data-instance={instance} data-state={shown}>
       <th scope="row">

@@ -100,7 +100,7 @@ function Row(props: {
   readonly queue: Queue
   readonly history: readonly (number | null)[] | undefined
 }): JSX.Element {
-  const { name, ages, dead, ready, delayed, oldestMs, old, atMs, consumers } = props.queue
+  const { name, ages, dead, ready, delayed, old, atMs, consumers } = props.queue
   const services = new Set(consumers.map(({ instance }) => instance.replace(/-\d+$/, '')))
   return (
     <tr class={`${ages || dead > 0 ? 'hot' : ''} ${old ? 'old' : ''}`} data-queue={name}>
@@ -110,15 +110,7 @@ function Row(props: {
         <AsOf old={old} atMs={atMs} />
       </th>
       <td class="num">
-        {ready === 0 ? (
-          <span class="q">–</span>
-        ) : ages ? (
-          <State icon="warn" tone="warn">
-            <Quantity of={timeParts(oldestMs)} />
-          </State>
-        ) : (
-          <Quantity of={timeParts(oldestMs)} />
-        )}
+        <OldestWait queue={props.queue} />
       </td>
       <td class="num" data-waiting={ready}>
         {formatCount(ready)}
@@ -149,6 +141,17 @@ function Row(props: {
         <Sparkline values={props.history} least={lateAfterMs / 5} warn={ages} />
       </td>
     </tr>
+  )
+}
+
+function OldestWait({ queue }: { readonly queue: Queue }): JSX.Element {
+  if (queue.ready === 0) return <span class="q">–</span>
+  const wait = <Quantity of={timeParts(queue.oldestMs)} />
+  if (!queue.ages) return wait
+  return (
+    <State icon="warn" tone="warn">
+      {wait}
+    </State>
   )
 }
 
@@ -186,7 +189,10 @@ function TopicGroups(props: {
         label="Groups, those that age first"
         rows={groups}
         keyOf={({ group }) => group}
-        classOf={({ old, ages }) => (old ? 'old' : ages ? 'hot' : '')}
+        classOf={({ old, ages }) => {
+          if (old) return 'old'
+          return ages ? 'hot' : ''
+        }}
         columns={[
           [
             'topic and group',

@@ -80,6 +80,7 @@ export function RuleForm(shown: RuleTarget): JSX.Element {
       values: Object.fromEntries(changed),
       forMs: Number(texts[expiryField]) || undefined,
       keepsExpiry,
+      // The server refuses the change if another operator has changed these since.
       seen: Object.fromEntries(overrides.map(({ name, setAtMs }) => [name, setAtMs])),
     })
     setBusy(false)
@@ -130,8 +131,6 @@ function describeExpiry({ expiresAtMs }: Pick<RuleChange, 'expiresAtMs'>): strin
 
 function hintFor({ name, codeValues, override }: RuleSetting): string | undefined {
   const code = name === 'circuit' ? '' : `In code: ${codeValues.join(' or ') || 'not set'}.`
-  return (
-    `${code} ${override ? `Now: ${override.value}, and ${describeExpiry(override)}.` : ''}`.trim() ||
-    undefined
-  )
+  const now = override ? `Now: ${override.value}, and ${describeExpiry(override)}.` : ''
+  return `${code} ${now}`.trim() || undefined
 }

@@ -92,6 +92,7 @@ function listInstances(view: ConsoleView): readonly Instance[] {
     const { part, old = true } = activities.get(instance) ?? {}
     const { served = [], made = [] } = part ?? {}
     const caller = served.length === 1 ? served[0]?.service : service
+    // A process that calls under a name which it does not serve gets a row without figures, from which its calls are drawn.
     const isUnlisted = served.every((item) => item.service !== caller)
     const callerOnly =
       isUnlisted && (served.length === 0 || made.length > 0) ? [mergeCalls(service, [])] : []
@@ -119,15 +120,15 @@ function buildService(
   const made = buildEdges(name, instances)
   const slowCalls = made.filter(isSlow).sort((a, b) => b.totalMs - a.totalMs)
   const isLate = instances.some(isSlow) || incoming.some(isSlow)
-  const waits = (isLate || calls === 0) && mergeCalls(name, slowCalls).totalMs >= totalMs / 2
+  const isMostlyInSlowCalls = mergeCalls(name, slowCalls).totalMs >= totalMs / 2
+  const waits = (isLate || calls === 0) && isMostlyInSlowCalls
   const waitsFor = waits ? slowCalls[0]?.service : undefined
   function stateOf(): Service['state'] {
     if (instances.length > 0 && instances.every(({ old }) => old)) return 'silent'
     if (waitsFor !== undefined) return 'waits'
     if (isLate) return 'slow'
-    return instances.length > 0 && errors >= Math.max(callsMin, calls * failingShare)
-      ? 'failing'
-      : 'well'
+    const hasManyErrors = errors >= Math.max(callsMin, calls * failingShare)
+    return instances.length > 0 && hasManyErrors ? 'failing' : 'well'
   }
   return {
     ...figures,

@@ -117,6 +117,7 @@ function skewMs(parent: RecordedSpan, child: RecordedSpan): number {
   const spareMs = parent.tookMs - child.tookMs
   const hasResponded = child.kind === 'server' && parent.error === undefined && !parent.isOpen
   if (!hasResponded || spareMs < 0) return Math.max(0, leadMs)
+  // A handler that sticks out of its call is centred in it, as if the request and the response took equally long.
   return leadMs > 0 || endOf(child) > endOf(parent) ? leadMs + spareMs / 2 : 0
 }
 

@@ -98,7 +98,8 @@ function Target({ of }: { readonly of: LoggedAction }): JSX.Element {
 
 function Result({ of }: { readonly of: LoggedAction }): JSX.Element {
   const { outcome, applied = 0, skipped = 0, error } = of
-  const tone = outcome === 'applied' ? '' : error === undefined ? 'warn' : 'bad'
+  const problemTone = error === undefined ? 'warn' : 'bad'
+  const tone = outcome === 'applied' ? '' : problemTone
   return (
     <>
       <State icon={tone || 'ok'} tone={tone}>

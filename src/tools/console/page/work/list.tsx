@@ -1,5 +1,8 @@
 /**
  * The entries of one name: status tabs, filters, pages, selection and bulk actions.
+ *
+ * `FilteredList` reads the filter from the address, and shows one of three views: entries grouped by their error, the results
+ * of a search that reads row by row, or pages. A new filter mounts the view anew, which clears its selection.
  */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
@@ -76,7 +79,8 @@ function FilteredList(props: {
   const mayRetry = kind === 'job' && (filter.status === 'delayed' || filter.status === 'waiting')
   const hasErrors = tone === 'bad' || mayRetry
   const isGrouped = hasErrors && route.value.query.get('view') === 'errors'
-  const View = isGrouped ? ErrorGroups : needsSearch(filter) ? SearchResults : PagedList
+  const List = needsSearch(filter) ? SearchResults : PagedList
+  const View = isGrouped ? ErrorGroups : List
   return (
     <>
       <Tabs statuses={statuses} of={of} chosen={filter.status} />
@@ -206,13 +210,15 @@ function SelectableRows(
   const isAny = filter.status === anyStatus
   const actionsOf = (status: string) =>
     statuses.find((item) => item.status === status)?.actions ?? []
+  // Entries of several statuses get only the actions that all of them allow.
   const actions = actionsOf(selected[0]?.status ?? filter.status).filter((action) =>
     selected.every(({ status }) => actionsOf(status).includes(action)),
   )
   const maySelect = mayAct() && (isAny || actions.length > 0)
+  const matching = isNarrowed(filter) ? 'matching ' : ''
   const all = isAny
     ? `Select ${many}, or choose a status to act on all that match`
-    : `All ${isNarrowed(filter) ? 'matching ' : ''}${statusText(filter.status)} ${many}`
+    : `All ${matching}${statusText(filter.status)} ${many}`
   return (
     <>
       {maySelect && (

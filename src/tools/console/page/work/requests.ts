@@ -106,6 +106,7 @@ const timeoutMs = 10_000
 export const staleKinds = (): WorkKind[] =>
   [...loadedAtMs].filter(([, atMs]) => Date.now() - atMs > staleMs).map(([kind]) => kind)
 
+/** Several hooks poll one kind. Only the read that began last may show its result, so a slow answer cannot replace a newer one. */
 const latestRead = new Map<WorkKind, symbol>()
 
 async function readNames(kind: WorkKind): Promise<void> {
