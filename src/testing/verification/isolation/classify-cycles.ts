@@ -55,6 +55,7 @@ export function classifyCycles(
   for (const order of [0, ...options.orders]) {
     for (const shape of cycleShapes) {
       const name: CycleName = `${shape.name}${suffixes.get(order) ?? ''}`
+      // A cycle through order edges says nothing new about levels that are already broken.
       const broken = (options.weakest(name) ?? levelsBrokenBy(name)).every(findings.isViolated)
       if (order !== 0 && broken) continue
       const walk = { mask: shape.within | order, rwAdjacent: shape.rwAdjacent }
@@ -84,6 +85,7 @@ interface ClassSearch {
 
 function searchComponents(search: ClassSearch): void {
   const { graph, shape, found, effort } = search
+  // Where two rw edges must not follow each other, a transaction has two states: reached by an rw edge, or otherwise.
   const width = shape.rwAdjacent ? 1 : 2
   for (const { component, nodes } of smallestComponents(graph, found, width)) {
     const inside = (node: number, cameByRw: boolean): boolean =>
@@ -95,7 +97,9 @@ function searchComponents(search: ClassSearch): void {
       const best = findShortest(search, nodes, inside)
       if (best !== undefined) search.report(best)
     } catch (error) {
-      if (exhaustedLimit(error) === undefined || effort.left >= 0) throw error
+      // The end of the effort only ends this search. The end of the overall budget ends the check.
+      const isOutOfEffort = exhaustedLimit(error) !== undefined && effort.left < 0
+      if (!isOutOfEffort) throw error
     }
   }
 }

@@ -1,6 +1,9 @@
 /**
  * Decides whether a statement in the code of a sharded table touches only rows with the shard key of the row that runs it. That
  * holds if equalities tie each table to that row: by the shard key, or by a foreign key, whose rows a resharding checks.
+ *
+ * Ties form chains, as in `items.order_id = orders.id AND orders.user_id = NEW.user_id`. A chain is as sure as its weakest
+ * tie, and a table as sure as its best chain. Each `part` of a composite shard key needs a chain of its own.
  */
 import { fold, type PlacedTable } from '../finding.ts'
 import type { Operand, Scope, Source } from './statements.ts'
@@ -29,6 +32,16 @@ interface Column {
 /** A variable, parameter or setting is taken to come from the row, because its value is not followed. */
 type Value = Column | 'variable'
 
+/** For each name in an expression, what it can mean: a name without a table can fit several. */
+type Meanings = Value[][]
+
+/** A column that an equality sets against an expression. */
+interface Tie {
+  readonly column: Column
+  readonly values: Meanings
+  readonly isOptional: boolean
+}
+
 const keywords = wordSet(
   'is not distinct from in any array null true false case when then else end',
 )
@@ -46,6 +59,13 @@ function namesIn(items: readonly Item[]): (readonly string[])[] {
     if (!isGroup(next)) return [path]
     return next.length === 0 || wordOf(item) === 'current_setting' ? [['']] : []
   })
+}
+
+/** Only a side with a single name is a column. */
+function tiesOf(side: Meanings, values: Meanings, isOptional: boolean): Tie[] {
+  if (side.length !== 1) return []
+  const columns = side.flat().filter((value) => value !== 'variable')
+  return columns.map((column) => ({ column, values, isOptional }))
 }
 
 /** @param uses those of one statement. @returns the `locality` of each. */
@@ -68,16 +88,13 @@ export function judgeLocality(context: LocalityContext, uses: readonly TableUse[
     const isOfRow = rowNames.includes(qualifier ?? '') && columnsOf(owner).includes(name)
     return [isOfRow ? { table: owner, name } : 'variable']
   }
-  const valuesOf = ({ items, scope }: Operand): Value[][] =>
+  const valuesOf = ({ items, scope }: Operand): Meanings =>
     namesIn(items).map((path) => resolve(path, scope))
 
-  const ties: { column: Column; values: Value[][]; isOptional: boolean }[] = []
-  for (const { sides, isOptional } of uses[0]?.statement.equalities ?? []) {
+  const ties = (uses[0]?.statement.equalities ?? []).flatMap(({ sides, isOptional }) => {
     const [left = [], right = []] = sides.map(valuesOf)
-    for (const [own, values] of [[left, right] as const, [right, left] as const])
-      for (const column of own.length === 1 ? own.flat() : [])
-        if (column !== 'variable') ties.push({ column, values, isOptional })
-  }
+    return [...tiesOf(left, right, isOptional), ...tiesOf(right, left, isOptional)]
+  })
 
   const levels = new Map<Source, number>()
   const levelOf = (column: Column, value: Value, part: number): number =>
@@ -86,20 +103,23 @@ export function judgeLocality(context: LocalityContext, uses: readonly TableUse[
       value !== 'variable' && value.source ? (levels.get(value.source) ?? 0) : locality.proven,
     )
   /** Every name in the expression must fit, as in `COALESCE(NEW.user_id, OLD.user_id)`. A constant never does. */
-  const levelOfAll = (column: Column, values: Value[][], part: number): number =>
+  const levelOfAll = (column: Column, values: Meanings, part: number): number =>
     values.length === 0
       ? locality.unrelated
       : Math.min(...values.map((any) => Math.max(...any.map((one) => levelOf(column, one, part)))))
 
-  function judgePart(source: Source, table: PlacedTable, part: number): number {
+  /** The rows that a statement reads or changes are restricted by its best tie. */
+  function judgeConditions(source: Source, table: PlacedTable, part: number): number {
+    const own = ties.filter(({ column }) => column.source === source && column.table === table)
+    const found = own.map(({ column, values, isOptional }) =>
+      Math.min(levelOfAll(column, values, part), isOptional ? locality.likely : locality.proven),
+    )
+    return Math.max(locality.unrelated, ...found)
+  }
+
+  /** Every inserted row must fit. One whose key cannot be seen gets the benefit of the doubt. */
+  function judgeInserted(source: Source, table: PlacedTable, part: number): number {
     const name = table.key[part] ?? ''
-    if (source.rows.length === 0 && source.action !== 'insert') {
-      const own = ties.filter(({ column }) => column.source === source && column.table === table)
-      const found = own.map(({ column, values, isOptional }) =>
-        Math.min(levelOfAll(column, values, part), isOptional ? locality.likely : locality.proven),
-      )
-      return Math.max(locality.unrelated, ...found)
-    }
     const at = (source.columns ?? columnsOf(table)).indexOf(name)
     const found = source.rows.map((row) => {
       const cell = row[at]
@@ -114,6 +134,8 @@ export function judgeLocality(context: LocalityContext, uses: readonly TableUse[
   for (let round = 0; round < uses.length; round++) {
     for (const { source, placed: table } of uses) {
       if (table === undefined || table.key.length === 0) continue
+      const isInserted = source.action === 'insert' || source.rows.length > 0
+      const judgePart = isInserted ? judgeInserted : judgeConditions
       const level = Math.min(...table.key.map((_, part) => judgePart(source, table, part)))
       levels.set(source, Math.max(level, levels.get(source) ?? 0))
     }

@@ -1,6 +1,9 @@
 /**
  * Finds the tables that the statements of stored code name, and the equalities that restrict their rows. A name counts as a table
  * only where the grammar expects one, so a column or variable of the same name does not.
+ *
+ * This is no parser, since it must get through the procedural code of three dialects. A *block* is a statement or the
+ * inside of parentheses. It is cut into *clauses* at keywords, and whatever is not understood is skipped.
  */
 import type { Path } from '../catalog/objects.ts'
 import { type Item, isGroup, nameOf, splitAt, wordOf, wordSet } from './tokens.ts'
@@ -42,6 +45,7 @@ const clauseWords =
 const modifiers = wordSet(
   'into only table lateral or ignore replace abort fail rollback low_priority high_priority delayed',
 )
+const wordsBeforeNonVerb = wordSet('on for key or')
 const notAliases = wordSet('left right inner outer cross full natural use force default overriding')
 
 interface Clause {
@@ -55,13 +59,10 @@ function startsClause(items: readonly Item[], at: number): boolean {
   const next = items[at + 1]
   if (word === 'select' || word === 'perform') return true
   // These are also functions, events of rules, and parts of FOR UPDATE and of upserts.
-  if (verbs.has(word))
-    return (
-      !isGroup(next) &&
-      wordOf(next) !== 'set' &&
-      !['on', 'for', 'key', 'or'].includes(before) &&
-      (nameOf(next) !== undefined || (next !== undefined && next.kind === 'string'))
-    )
+  if (verbs.has(word)) {
+    if (isGroup(next) || wordOf(next) === 'set' || wordsBeforeNonVerb.has(before)) return false
+    return nameOf(next) !== undefined || next?.kind === 'string'
+  }
   if (word === 'table') return at === 0
   if (word === 'into') return !verbs.has(before) && !modifiers.has(before)
   if (word === 'value') return isGroup(next)
@@ -118,10 +119,14 @@ function readConditions(
 
 /** @returns the outputs of its first SELECT. */
 function readBlock(items: readonly Item[], outer: Scope, found: CodeStatement, isJoin = false) {
+  /** Each verb opens a new one. */
   let scope = outer
+  /** The latest verb. Without one, FROM and WHERE belong to something else, such as `EXTRACT(day FROM …)`. */
   let verb = isJoin ? 'select' : ''
+  /** The table of an INSERT, which gets the rows of the VALUES, SELECT or SET that follows. */
   let target: Source | undefined
   let outputs: Operand[] | undefined
+  /** Joins in parentheses, which `addTable` has read and which are no subqueries. */
   const joins = new Set<Item>()
   const cells = (list: readonly Item[]): Operand[] =>
     splitAt(list, ',').map((cell) => ({ items: cell, scope }))
@@ -196,8 +201,8 @@ function readBlock(items: readonly Item[], outer: Scope, found: CodeStatement, i
     for (const source of scope.sources) source.action = isAssigned(source) ? 'change' : 'read'
   }
 
-  for (const clause of splitClauses(items, isJoin ? 'from' : '')) {
-    readClause(clause)
+  /** Reads everything in parentheses as a block. `a IN (SELECT b …)` counts as the equality of `a` and `b`. */
+  function readSubqueries(clause: Clause): void {
     for (const [at, item] of clause.items.entries()) {
       if (!isGroup(item) || joins.has(item)) continue
       const [output] = readBlock(item, scope, found) ?? []
@@ -206,6 +211,11 @@ function readBlock(items: readonly Item[], outer: Scope, found: CodeStatement, i
       if (clause.word !== 'set')
         found.equalities.push({ sides: [{ items: term ?? [], scope }, output], isOptional: false })
     }
+  }
+
+  for (const clause of splitClauses(items, isJoin ? 'from' : '')) {
+    readClause(clause)
+    readSubqueries(clause)
   }
   return outputs
 }

@@ -1,6 +1,14 @@
 /**
  * Query splitting: one SELECT becomes a partial query for each shard, and a final query over their rows. A database runs
- * the final one too, so collations, nulls and decimals behave as they do there.
+ * the final one too, so collations, nulls and decimals behave as they do there. In outline:
+ *
+ *     query    SELECT city, count(*) AS n FROM users GROUP BY city ORDER BY n LIMIT 10
+ *     partial  SELECT city AS a, count(*) AS b FROM users GROUP BY 1
+ *     final    SELECT a AS city, sum(b) AS n FROM (shape UNION ALL VALUES rows) GROUP BY a ORDER BY sum(b) LIMIT 10
+ *
+ * `rows` are the partial results as literals. `shape` is the partial query with LIMIT 0, which gives them their types.
+ * This final query *regroups*. One that does not only sorts and pages, and the shards then do so too, up to the end
+ * of the page. MySQL builds its final query differently: see `mysql-merge.ts`.
  */
 import type { AggregateFunctionNode, SelectQueryNode } from 'kysely'
 import type { SqlDialect } from '../../../../core/ports/transaction.ts'
@@ -143,6 +151,7 @@ function planFinal(
       order: order.map((item) => ({ ...item, orderBy: merge(item.orderBy) })),
     }
   }
+  // Planning the clauses once without rows registers every column that they read.
   const final = finalClauses([])
   if (columns.nodes.length === 0) columns.name(raw`1`)
   return { final, finalClauses, regroups, needsRows: regroups && aggregates.needsRows }
@@ -185,6 +194,7 @@ export function splitQuery(
     dialect === 'mysql'
       ? planMysqlMerge({ ...plan, ...options, resolved, isDistinct }, columns)
       : undefined
+  // Then a shard cannot tell which of its rows belong to the page, so it neither sorts nor cuts them.
   const needsAllRows = regroups || (groups.length > 0 && isDistinct)
   const partialHaving = () => (mysql ? havingByAlias(resolved, columns) : having)
   // By position, since Postgres does not see that two parameters are equal.
