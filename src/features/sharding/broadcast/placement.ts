@@ -73,9 +73,9 @@ export function* requireKeptKeys(
       if (verb === 'INSERT' || !isSameName(parent, table)) continue
       const names = [...((after ?? before)?.values.keys() ?? [])]
       const referred = parentColumns.map((one) => names.find((name) => isSameName(name, one)) ?? '')
-      const values = referred.map((name) => literalOf(dialect, after, name))
+      const values = referred.map((name) => literalOf(after, name))
       const isChanged = (at: number): boolean =>
-        values[at] !== literalOf(dialect, before, referred[at] ?? '')
+        values[at] !== literalOf(before, referred[at] ?? '')
       if (!keyParts.some(isChanged)) continue
       const action = verb === 'UPDATE' ? onUpdate : onDelete
       if (action === 'SET DEFAULT') conditions.add(everyRow)

@@ -4,7 +4,7 @@ import { ConfigurationError, LimitExceededError } from '../../../core/errors/err
 import { textOf } from '../../../core/sql/join/runner.ts'
 import { type Column, findColumns, readCatalog, readPrimaryKey } from '../database/catalog.ts'
 import type { Statement } from '../database/dialects.ts'
-import { escapeForCondition, tupleSql } from '../database/literals.ts'
+import { tupleSql } from '../database/literals.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 import { query } from '../database/shard.ts'
 import { engines } from '../resharding/schema/schema.ts'
@@ -95,7 +95,7 @@ export function* readCopy(
         ? [`${dialect.quote(name)} ${parts[at] === 'NULL' ? 'IS' : '='} ${parts[at]}`]
         : [],
     )
-    rows.set(escapeForCondition(dialect, equal.join(' AND ')), parts.slice(0, fields.length))
+    rows.set(equal.join(' AND '), parts.slice(0, fields.length))
   }
   if (rowsMax !== undefined && rows.size < selected.length) throw nullKeysError(table)
   return { ...shape, rows }

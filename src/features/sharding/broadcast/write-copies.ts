@@ -4,7 +4,6 @@
  */
 
 import { ConfigurationError, outcomeOf } from '../../../core/errors/errors.ts'
-import { escapeForCondition } from '../database/literals.ts'
 import { query, type Shard, type Steps, shardError } from '../database/shard.ts'
 import { insertSql } from '../resharding/rows/row-sql.ts'
 import { pagesOf } from '../sql/list.ts'
@@ -45,7 +44,7 @@ function diffRows({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
       // MySQL fills a column with ON UPDATE that the statement does not set.
       const isAlwaysSet = dialect.name === 'mysql' && !primaryKey.includes(name)
       if (after[at] === before[at] && !isAlwaysSet) return []
-      return `${dialect.quote(name)} = ${escapeForCondition(dialect, after[at] ?? '')}`
+      return `${dialect.quote(name)} = ${after[at] ?? ''}`
     })
     const verb = dialect.name === 'sqlite' ? 'UPDATE OR ABORT' : 'UPDATE'
     updates.push({ text: `${verb} ${table} SET ${assigned} WHERE ${id}` })

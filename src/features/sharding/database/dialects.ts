@@ -133,11 +133,7 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
     name: 'sqlite',
     run(tx, statement) {
       const text = selectAsLiterals(statement, sqliteLiteral)
-      const values = statement.values as SqlValue[]
-      if (values.length > 0 || !text.startsWith('INSERT'))
-        return runSync(tx as SyncSqlite, { text, values })
-      // `runSync` would take the word "returning" inside a literal for SQL.
-      return { rows: [], changed: Number((tx as SyncSqlite).prepare(text).run().changes) }
+      return runSync(tx as SyncSqlite, { text, values: statement.values as SqlValue[] })
     },
   },
   mysql: {

@@ -55,15 +55,11 @@ export function tupleSql({ name, quote }: Dialect, fields: readonly Field[]): st
   return name === 'mysql' ? `CONCAT(${parts.join(", ',', ")})` : joinBalanced(parts, "|| ',' ||")
 }
 
-/** For a condition on SQLite: `runSync` would take the word "returning" inside a literal for SQL. */
-export const escapeForCondition = ({ name }: Dialect, literal: string): string =>
-  name === 'sqlite' ? literal.replace(/(\sr)(eturning\s)/gi, "$1' || '$2") : literal
-
 export function textLiteral(dialect: Dialect, text: string): string {
   if (dialect.name === 'mysql') return `_utf8mb4 x'${toHex(text)}'`
   const inner = text.replaceAll("'", "''")
   if (dialect.name === 'postgres') return `E'${inner.replaceAll('\\', '\\\\')}'`
-  return escapeForCondition(dialect, `'${inner}'`)
+  return `'${inner}'`
 }
 
 /** Names of sharded tables have only word characters. */

@@ -4,7 +4,7 @@
 
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
-import { escapeForCondition, tupleSql } from '../database/literals.ts'
+import { tupleSql } from '../database/literals.ts'
 import type { Steps } from '../database/shard.ts'
 import { query } from '../database/shard.ts'
 import {
@@ -119,9 +119,7 @@ async function requireDistinctValues(
     const chunk = await read(source, walk.next())
     const values = await read(source, readValues(plan, source, table, chunk))
     for (const to of targets) {
-      const tuples = values
-        .filter((value) => value.to === to)
-        .map(({ tuple }) => `(${escapeForCondition(dialect, tuple)})`)
+      const tuples = values.filter((value) => value.to === to).map(({ tuple }) => `(${tuple})`)
       if (tuples.length === 0) continue
       const where = `(${quoted}) IN (${dialect.name === 'sqlite' ? 'VALUES ' : ''}${tuples})`
       for (const other of rivalsAt(to)) {

@@ -5,7 +5,7 @@
 
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Row } from '../database/dialects.ts'
-import { escapeForCondition, joinBalanced, tupleSql } from '../database/literals.ts'
+import { joinBalanced, tupleSql } from '../database/literals.ts'
 import { queryEach } from '../database/shard.ts'
 import { matchSql } from '../routing/writes/unique/clashes.ts'
 import { batchesOf, evaluatedValue, literalOutputSql } from '../routing/writes/unique/entries.ts'
@@ -50,7 +50,7 @@ function outputsOf({ index }: Search, { source, physical }: Rows) {
   const { dialect } = source.shard
   const isPostgres = dialect.name === 'postgres'
   const asWritten = (output: string | null): Value => {
-    const text = escapeForCondition(dialect, output ?? 'NULL')
+    const text = output ?? 'NULL'
     return { sql: [text], isNull: text === 'NULL', text }
   }
   return index.elements.map(({ sql, column }) => {

@@ -1,13 +1,12 @@
 /** The statements with which a copy repeats rows that the source has written. */
 
 import type { Dialect } from '../../database/dialects.ts'
-import { escapeForCondition } from '../../database/literals.ts'
 import type { Change, Image } from '../recording/events.ts'
 import { mysqlValuesSql } from '../recording/mysql.ts'
 import type { Shape } from '../rows.ts'
 
-export const literalOf = (dialect: Dialect, image: Image | undefined, column: string): string =>
-  escapeForCondition(dialect, image?.values.get(column) ?? 'NULL')
+export const literalOf = (image: Image | undefined, column: string): string =>
+  image?.values.get(column) ?? 'NULL'
 
 /** Triggers `OF` other columns must not fire. MySQL has none, and fills a column with ON UPDATE that the statement does not set. */
 function assignedColumns(
@@ -32,9 +31,7 @@ export function insertRows(
   clause = '',
 ): string {
   const columns = fields.map(({ name }) => dialect.quote(name))
-  const tuples = rows.map(
-    ({ after }) => `(${fields.map(({ name }) => literalOf(dialect, after, name))})`,
-  )
+  const tuples = rows.map(({ after }) => `(${fields.map(({ name }) => literalOf(after, name))})`)
   const overriding = dialect.name === 'postgres' ? ' OVERRIDING SYSTEM VALUE' : ''
   return `INSERT${clause} INTO ${dialect.quote(table)} (${columns})${overriding} VALUES ${tuples}`
 }
@@ -46,7 +43,7 @@ export function writeRow(dialect: Dialect, shape: Shape, row: Change, clause = '
   const table = quote(shape.table)
   const equals = dialect.name === 'sqlite' ? 'IS' : '='
   const conditions = shape.primaryKey.map(
-    (name) => `${quote(name)} ${equals} ${literalOf(dialect, row.before, name)}`,
+    (name) => `${quote(name)} ${equals} ${literalOf(row.before, name)}`,
   )
   if (dialect.name === 'mysql') {
     const values = String([...(row.before?.values.values() ?? [])]).replaceAll("'", "''")
@@ -55,7 +52,7 @@ export function writeRow(dialect: Dialect, shape: Shape, row: Change, clause = '
   const where = conditions.join(' AND ')
   if (row.verb === 'DELETE') return `DELETE FROM ${table} WHERE ${where}`
   const assignments = assignedColumns(dialect, shape, [row]).map(
-    (name) => `${quote(name)} = ${literalOf(dialect, row.after, name)}`,
+    (name) => `${quote(name)} = ${literalOf(row.after, name)}`,
   )
   return `UPDATE${clause} ${table} SET ${assignments} WHERE ${where}`
 }
@@ -73,8 +70,8 @@ function writeOnPostgres(dialect: Dialect, shape: Shape, rows: readonly Change[]
     (name) => `(SELECT ${quote(name)} FROM ${table} LIMIT 0)`,
   )
   const tuples = rows.map(({ before, after }) => [
-    ...keys.map((name) => literalOf(dialect, before, name)),
-    ...assigned.map((name) => literalOf(dialect, after, name)),
+    ...keys.map((name) => literalOf(before, name)),
+    ...assigned.map((name) => literalOf(after, name)),
   ])
   const events = `(VALUES ${[types, ...tuples].map((tuple, at) => `(${tuple}, ${at})`)}) event`
   // A row may take the unique value that an earlier one gave up, so the order must hold. `ANY` allows only a nested loop, and the

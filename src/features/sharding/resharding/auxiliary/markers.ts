@@ -5,7 +5,7 @@
  */
 
 import { textOf } from '../../../../core/sql/join/runner.ts'
-import { escapeForCondition, type Field, tupleSql } from '../../database/literals.ts'
+import { type Field, tupleSql } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import { query } from '../../database/shard.ts'
 import { Walk } from '../rows/chunks.ts'
@@ -103,7 +103,7 @@ function* groupConditions(source: Shard, { name, group }: MarkerTable): Steps<st
     const [row] = yield* query(`SELECT ${tupleSql(source.dialect, [group])} AS next
       FROM (SELECT ${group.name} FROM ${qualifyTable(source, name)} ${later} ORDER BY ${group.name} LIMIT 1) AS found`)
     if (row === undefined) return literals.map((literal) => `${group.name} = ${literal}`)
-    literals.push(escapeForCondition(source.dialect, textOf(row.next)))
+    literals.push(textOf(row.next))
   }
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { textOf } from '../../../../core/sql/join/runner.ts'
-import { escapeForCondition, tupleSql } from '../../database/literals.ts'
+import { tupleSql } from '../../database/literals.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import { query } from '../../database/shard.ts'
 import { Walk } from '../rows/chunks.ts'
@@ -99,7 +99,7 @@ function* insertMissing(
   rows: readonly { readonly id: string; readonly name: string; readonly text: string }[],
 ): Steps<void> {
   const existing = yield* query(`SELECT ${tupleSql(dialect, name)} AS name FROM ${into.table}
-    WHERE id IN (${rows.map(({ id }) => escapeForCondition(dialect, id))})`)
+    WHERE id IN (${rows.map(({ id }) => id)})`)
   const present = new Set(existing.map((row) => textOf(row.name)))
   const missing = rows.filter((row) => !present.has(row.name)).map((row) => row.text)
   yield* insertTuples(dialect, into, missing)

@@ -2,7 +2,7 @@
 
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Dialect } from '../../database/dialects.ts'
-import { escapeForCondition, type Field, tupleSql } from '../../database/literals.ts'
+import { type Field, tupleSql } from '../../database/literals.ts'
 import type { Steps } from '../../database/shard.ts'
 import { query } from '../../database/shard.ts'
 import type { Side } from '../schema/schema.ts'
@@ -67,7 +67,7 @@ export class Walk {
     const [row] = yield* query(`SELECT ${literals} FROM
       (SELECT ${columns.map((column) => `${column} AS ${column}`)} FROM ${table} WHERE ${where}
         ORDER BY ${columns} LIMIT 1 OFFSET ${offset}) AS found`)
-    return row && columns.map((_, at) => escapeForCondition(dialect, textOf(row[`part_${at}`])))
+    return row && columns.map((_, at) => textOf(row[`part_${at}`]))
   }
 }
 

@@ -4,7 +4,7 @@
 
 import { CorruptDataError } from '../../../../core/errors/errors.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
-import { escapeForCondition, joinBalanced } from '../../database/literals.ts'
+import { joinBalanced } from '../../database/literals.ts'
 import type { Steps } from '../../database/shard.ts'
 import { queryEach } from '../../database/shard.ts'
 import { idSql, parseId } from '../../row-log/row-ids.ts'
@@ -49,7 +49,7 @@ function selectByIds(
   function literalsOf({ id }: RowRef): string[] {
     const parts = parseId(dialect, id, fields.length)
     if (parts === undefined) throw new TooManyRowsError(`a row of ${table} has no usable id`)
-    return columns.map(({ at }) => escapeForCondition(dialect, parts[at] ?? ''))
+    return columns.map(({ at }) => parts[at] ?? '')
   }
   const idsByKey = new Map<string, string[][]>()
   for (const [key, own] of indexBy(rows, (row) => row.key)) idsByKey.set(key, own.map(literalsOf))
