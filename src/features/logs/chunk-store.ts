@@ -102,6 +102,7 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
    * then to all time. A selective query covers all time at once.
    */
   async function* list({ equal, sinceMs, untilMs, signal, isSelective }: ChunkQuery) {
+    // A driver's lookup answers a selective query in one request, unless it finds too many.
     const candidates =
       isSelective && (await read(signal, async (shard) => shard.lookup?.(equal, groupLength)))
     if (candidates && candidates.length < groupLength) {
@@ -124,6 +125,7 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
       const inRange = chunks.filter((chunk) => chunk.lastMs >= sinceMs)
       while (inRange.length > 0) yield inRange.splice(0, groupLength)
       const earlierMs = spanMs ? lastMs - (lastMs % spanMs) - 1 : sinceMs - 1
+      // After a full page the same period goes on. Otherwise the one before it begins.
       cursor = chunks[pageLength - 1] ?? { lastMs: earlierMs, id: descending(earlierMs) }
       misses = hits.length === 0 ? misses + 1 : 0
     }

@@ -94,6 +94,7 @@ export function withoutCoercion(schema: Schema<unknown>): Schema<unknown> {
       const outputFor = async (by: unknown) =>
         valueAt(await outputOf(replaceAt(record, [path], by)), path)
       if (valueAt(result.value, path) !== 0) continue
+      // A default would also give 0 for `undefined`, and only a coercion turns the text `1` into 1.
       if ((await outputFor(undefined)) !== 0 && (await outputFor('1')) === 1) coerced.push(path)
     }
     return { value: replaceAt(result.value, coerced, Number.NaN) }

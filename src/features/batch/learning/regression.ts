@@ -28,6 +28,7 @@ interface NewtonState {
   readonly means: Vector
   /** The intercept and the weights for centred features, which this round tries. */
   readonly trial: Vector
+  /** The point with the lowest loss so far, to go back towards if a step overshoots. */
   readonly best?: { readonly point: Vector; readonly loss: number }
   /** Fixed in the second round, so that a resumed training keeps its objective. */
   readonly penalties?: Vector
@@ -84,8 +85,11 @@ const logistic: Learner<boolean, Coefficients, NewtonState> & { readonly penalty
     const row = centre(features, state.means)
     const sign = label ? 1 : -1
     const margin = sign * dot(row, state.trial)
+    // The predicted probability of the wrong label. The row adds its gradient and its curvature, as in weighted least
+    // squares.
     const miss = 1 / (1 + Math.exp(margin))
     into.add('terms', toTerms(row, sign * miss, miss * (1 - miss)))
+    // The log loss, in a form that does not overflow for a large margin.
     into.add('loss', [Math.max(0, -margin) + Math.log1p(Math.exp(-Math.abs(margin)))])
   },
   step(totals, state) {
@@ -109,6 +113,10 @@ function computePenalties(matrix: readonly Vector[], penaltyPerRow: number): Vec
   )
 }
 
+/**
+ * Takes a Newton step from the trial point. If that point is worse than the best one, the next round tries halfway
+ * back.
+ */
 function newtonStep(
   totals: Statistics,
   state: NewtonState,
@@ -186,7 +194,10 @@ function toEquations(totals: Vector, size: number): Equations {
   return { right, matrix: right.map((_, index) => rest.splice(0, index + 1)) }
 }
 
-/** A constant or duplicated feature gets the coefficient 0. */
+/**
+ * Factors the matrix into L·Lᵀ, and substitutes forward and back. A constant or duplicated feature gets the coefficient
+ * 0.
+ */
 function solve({ matrix, right }: Equations): Vector {
   const factor: Vector[] = []
   const divideByPivot = (value: number, index: number): number => {

@@ -71,8 +71,9 @@ function toNumber(subject: string, value: unknown): unknown {
       `${subject} is missing; expected a number. skipMax skips such records`,
     )
   }
-  const isNumber = typeof value === 'bigint' || (typeof value === 'string' && decimal.test(value))
-  if (isNumber || typeof value !== 'string') return isNumber ? Number(value) : value
+  if (typeof value === 'bigint') return Number(value)
+  if (typeof value !== 'string') return value
+  if (decimal.test(value)) return Number(value)
   throw new InvalidArgumentError(
     `${subject} is ${shownType(value)}; expected a number. The option types of the input reads decimal commas and missing values`,
   )

@@ -187,6 +187,10 @@ async function* readChunks(stream: ClientHttp2Stream, silenceMs: number): AsyncG
 export function createMessageDecoder(bytesMax: number): (chunk: Buffer) => Generator<Uint8Array> {
   let chunks: Buffer[] = []
   let length = 0
+  /**
+   * How many bytes complete the next prefix or message. The chunks are joined only then, so a large message is copied
+   * once.
+   */
   let needed = prefixBytes
   return function* take(chunk) {
     chunks.push(chunk)

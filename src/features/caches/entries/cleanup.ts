@@ -29,7 +29,8 @@ export function createCleanup(
       responseTimeoutMs: 60_000,
       signal: stopped,
     })
-  const [sweeps, trims] = [outageOf('expiry'), outageOf('eviction')]
+  const sweeps = outageOf('expiry')
+  const trims = outageOf('eviction')
   const wakes = notifier(timers)
   let store: CacheStore | undefined
   let writes = 0

@@ -1,6 +1,9 @@
 /**
  * Applies one process's changes of a key in the order of the calls. Changes of one kind that wait next to each other are merged
  * into the last, so a key can be set more often than once per round trip.
+ *
+ * The changes of a key form a chain of turns. A turn has one change, or several merged ones, and begins when the previous turn
+ * has ended. A change may first have to be prepared, as by an asynchronous schema, but it has its place from the call on.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { DeadlineExceededError, outcomeOf } from '../../../core/errors/errors.ts'
@@ -52,8 +55,10 @@ export function createWriteOrder(
   onSkipped: (key: string) => void,
 ): WriteOrder {
   const { clock } = node.runtime
+  /** The end of each key's chain. A key without changes in progress has no entry. */
   const lastTurns = new Map<string, Turn>()
 
+  /** Applies the newest change of the turn. If that is invalid, it alone is rejected, and the one before it is tried. */
   async function applyLastValid(
     key: string,
     { changes, sinceMs, blockedBy: cause }: Turn,
@@ -75,7 +80,10 @@ export function createWriteOrder(
     return undefined
   }
 
-  /** Its refusal is no failure of the source, so it blocks no later change. */
+  /**
+   * A save that has waited too long behind slow saves. Its refusal is no failure of the source, so it blocks no later
+   * change.
+   */
   const isLateSave = ({ kind, sinceMs, blockedBy }: Turn): boolean =>
     kind === 'save' && blockedBy === undefined && clock.monotonicMs() - sinceMs >= timeoutMs
 

@@ -162,7 +162,10 @@ function whenAllAbandoned(requests: readonly LoadRequest[]): AbortSignal | undef
   const all = new AbortController()
   let left = requests.length
   for (const { flight } of requests) {
-    const leave = () => --left === 0 && all.abort(flight.signal.reason)
+    function leave(): void {
+      left -= 1
+      if (left === 0) all.abort(flight.signal.reason)
+    }
     if (flight.isAborted) leave()
     else flight.signal.addEventListener('abort', leave, { once: true })
   }

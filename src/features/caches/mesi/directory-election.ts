@@ -63,6 +63,10 @@ export async function runDirectoryElection<Value>(
   )
   const leaseMs = ttlMs / 3
 
+  /**
+   * Runs the directory until the lease is lost or this process stops. It then hands over, or else revokes the read
+   * leases.
+   */
   async function runDirectory(held: HeldLease): Promise<void> {
     // Such an engine frees a lease as soon as its holder's connection ends, while read leases may still run.
     if (store.capabilities.ttlScope === 'session') await sleep(timers, leaseMs, { signal: stopped })
@@ -82,6 +86,7 @@ export async function runDirectoryElection<Value>(
     held.signal.addEventListener('abort', lost.notify)
     if (held.isHeld()) await lost.wait({ signal: stopped, background: true })
     if (held.isHeld() && (await handOver({ state: directory.state, offsetMs }))) return
+    // A handover that has failed may have frozen the directory, which must run again to revoke.
     host.machine.role = role
     while (clock.monotonicMs() + offsetMs < directory.leasedUntilMs()) {
       host.run(() => directory.close())

@@ -135,6 +135,7 @@ export async function openMesiHost<Value>(
       const untilMs = clock.monotonicMs() + drainMs
       unpublish()
       await requests.close(drainMs)
+      // The last process has nobody to leave its lines to.
       const isLast = host.machine.role && otherAddresses(host.peers).length === 0
       if (!isLast) await writeBack(node, name, host, untilMs)
       host.run((_, nowMs) => cache.leave(nowMs))
@@ -226,6 +227,7 @@ function createRequestTable<Value>(
         const request: PendingRequest<Value> = { resolve, fail }
         pending.set(id, request)
         begin(id)
+        // A line that this process holds answers at once, and needs no timer.
         if (!pending.has(id)) return
         request.timer = runtime.timers.schedule(timeoutMs, () =>
           fail(

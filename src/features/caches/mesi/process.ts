@@ -57,7 +57,8 @@ export class MesiProcess<Value> implements Machine<ProcessMessage<Value>, Proces
   }
 
   take(): Outputs<MesiMessage<Value>, ProcessEvent<Value>> {
-    const [fromCache, fromDirectory] = [this.cache.take(), this.role?.directory.take()]
+    const fromCache = this.cache.take()
+    const fromDirectory = this.role?.directory.take()
     const outputs = fromDirectory
       ? {
           send: [...fromCache.send, ...fromDirectory.send],

@@ -25,7 +25,8 @@ const reportEveryMs = 30_000
 export function createStoreHealth({ node, name }: CacheContext): StoreHealth {
   const { runtime, observer } = node
   const { clock } = runtime
-  const [reads, claims] = [createCircuits(clock), createCircuits(clock)]
+  const reads = createCircuits(clock)
+  const claims = createCircuits(clock)
   let failedWrite: Route | undefined
   let quietUntilMs = Number.NEGATIVE_INFINITY
   const unavailable = (cause: unknown): Error =>

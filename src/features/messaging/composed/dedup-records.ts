@@ -23,13 +23,20 @@ interface Claim {
 }
 
 /**
- * The stored entry of an id. In the state `storing` a publish is in flight, and in `unknown` its outcome is unknown. In `free`
- * no live copy exists, but cancelled ones may still arrive.
+ * The stored entry of an id. Its states:
+ *
+ * - `storing`: a publish is in flight. It ends in `waiting`, in `unknown`, or, if nothing was stored, in `free`.
+ * - `unknown`: the broker may have a copy, so the next sender publishes another.
+ * - `waiting`: the broker has a copy.
+ * - `taken`: a copy was delivered. A retry makes it `waiting` again.
+ * - `cancelled`: its copies are dropped when they arrive.
+ * - `free`: no live copy exists, but cancelled ones may still arrive.
  */
 interface DedupEntry {
   readonly state: 'storing' | 'unknown' | 'waiting' | 'taken' | 'cancelled' | 'free'
   /** The copies that the broker may have. After a delivery, only the delivered one remains. */
   readonly copies: readonly string[]
+  /** Copies that must not be delivered, because they were cancelled or another copy has won. */
   readonly dropped: readonly string[]
   /** The retention of the entry, which covers the delay of its copies. */
   readonly keptMs?: number

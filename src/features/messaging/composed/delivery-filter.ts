@@ -1,6 +1,9 @@
 /**
  * Checks each delivery from a broker before the consumer gets it. It drops cancelled messages and duplicates, and republishes
  * a message whose long delay is not over.
+ *
+ * A delivery with internal headers is in `#checking` until its check ends, and then in `#held` until it is settled. It leaves
+ * `#checking` early if the broker reports it lost, or if a stop gives up on the check, which moves it to `#abandoned`.
  */
 
 import type { OutageReports } from '../../../core/ports/data/outage-reports.ts'

@@ -6,6 +6,8 @@
  *
  * Each destination has at most one batch in flight, and the relay reads on without it. So a silent destination holds up no other,
  * and the rest of its backlog stays in the table.
+ *
+ * A target is the stored name of a destination. A lane is a target, or the targets that must stay in order with each other.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -90,8 +92,12 @@ export class Relay {
   readonly #inFlight = new Map<string, Promise<void>>()
   readonly #lastBatchMs = new Map<string, number>()
   #failure: { readonly error: unknown } | undefined
-  /** The lanes in which the last relay cannot have left rows that it has sent. */
+  /**
+   * The lanes that this relay has sent a batch of, or found empty. In any other, the oldest rows may be repeats that
+   * the previous relay has sent and not deleted.
+   */
   #swept: Set<string> | 'all' = new Set()
+  /** The epoch of the dead letters in which the table was last read from its oldest row. */
   #scannedEpoch = 0
   #hasBacklog = false
 

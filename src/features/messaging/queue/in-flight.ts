@@ -1,6 +1,10 @@
 /**
  * Tracks a consumer's messages in flight: passes each to the handler, and settles it according to the result. One shared timer
  * enforces `holdMaxMs`.
+ *
+ * A delivery may first wait in `#buffer`. It is then in `#calls`: scheduled, and running once its call `hasStarted`. `#settle`
+ * ends it in any of these states. A call ends once (`hasEnded`), by its result, its timeout or a release, and whichever of these
+ * comes later is ignored.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'
@@ -260,6 +264,7 @@ export class InFlight implements Receiver {
     })
   }
 
+  /** A call without a deadline has not started, and releases its slot when its turn comes (`#begin`). */
   #end(call: HandlerCall): void {
     call.hasEnded = true
     if (call.deadline === undefined) return

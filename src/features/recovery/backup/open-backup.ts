@@ -107,6 +107,7 @@ export async function openBackup(
   const prefix = `holdfast/backups/${encodeFolder(node.namespace)}/${encodeFolder(name)}`
   const keys = keyring(runtime, node.namespace, settings.secrets)
   const archive = openArchive(await to.objectStore(), prefix, createObjectFormat(keys, name))
+  /** The setting that would bound the log which the server retains, if the last check has found it unset. */
   let missingLimit: string | undefined
   function unbounded(setting: string): void {
     missingLimit = setting
@@ -155,7 +156,10 @@ export async function openBackup(
     return { reached: new Date(reachedMs), durationMs }
   }
 
-  /** Other failures of a drill, such as a full scratch folder or a corrupt source, would not end with a new generation. */
+  /**
+   * Marks a generation as damaged if one of its objects is, or if its rows differ from the live ones. Other failures of
+   * a drill, such as a full scratch folder or a corrupt source, would recur with a new generation.
+   */
   async function throwAfterMarking(error: unknown, compared?: RecoveryPlan): Promise<never> {
     if (error instanceof CorruptDataError) {
       const { generation, tables } = error.details ?? {}

@@ -67,6 +67,7 @@ export async function planRecovery(
   const { number, sinceMs, verifiedMs = 0 } = generation
   const untilMs = (await archive.readLogEnd(number))?.untilMs ?? Infinity
   const atMs = targetMs ?? Math.max(untilMs, sinceMs)
+  // If the target may lie beyond this log, the archive must show no sign that more of it once existed.
   const isPastEnd = targetMs === undefined ? before === Infinity : targetMs > untilMs
   if (isPastEnd && lost)
     throw gapError(Number.isFinite(untilMs) ? untilMs : sinceMs, next, manifestLostError())
@@ -87,6 +88,7 @@ export async function planRecovery(
       `at is ${formatTime(atMs)}; expected ${formatTime(untilMs)} or earlier, where the backup ends`,
     )
   }
+  /** The pieces that were read so far restore everything up to this time. */
   let intactMs = sinceMs - 1
   const throwAsGap = (error: unknown): never => {
     throw error instanceof CorruptDataError ? gapError(intactMs, next, error, number) : error

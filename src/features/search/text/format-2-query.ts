@@ -1,5 +1,9 @@
 /**
- * From the text of a search to conditions on the words of format 2. Nothing here is stored.
+ * From the text of a search to conditions on the words of format 2, whose terms `format-2.ts` explains. Nothing here is
+ * stored.
+ *
+ * Each typed word becomes one condition, which may offer choices, and a document must meet all of them. In a prefix
+ * search the last word is "open": it also matches any word that begins with it.
  */
 import type { TextCondition } from '../../../core/ports/search/search-store.ts'
 import { allOf, anyOf, termsOf } from '../../../core/ports/search/text-conditions.ts'
@@ -48,6 +52,8 @@ export function parseQuery(speller: Speller, text: string, options: ParseOptions
   if (typed.size === 0) return { words: [], optionalWords: [], count }
   const whole = allOf([...typed.values()].map(({ condition }) => condition))
   const parts = typeof whole === 'object' && 'all' in whole ? whole.all : [whole]
+  // Plain words are required as they are. The words inside choices are listed as optional, so that they count for the
+  // score.
   const words = parts.filter((part) => typeof part === 'string')
   const choices = parts.filter((part) => typeof part !== 'string')
   const optionalWords = distinct([

@@ -7,6 +7,10 @@
  *   1.5m         1ʹ5 m         1ʹ5m
  *   绿茶叶        绿 茶 叶       绿茶, 茶叶
  *   running      run           runningʼ, so that the prefix `runni` finds it
+ *
+ * A passage is a sequence of words in which a phrase can match. A compound is a unit of text such as `Wi-Fi`, and its atoms are its
+ * smallest words. An atom can have a `first` and a `second` spelling (`speller.ts`). Where a text has none of the latter, `second`
+ * is the very same array as `first`. What this produces is stored, so a change needs a new format.
  */
 
 import { parseQuery } from './format-2-query.ts'
@@ -42,6 +46,7 @@ function storedWords(speller: Speller, written: string): string[] {
   const stems = distinct([first, speller.second(written)])
   const isFound = (start: string): boolean =>
     stems.some((stem) => stem.startsWith(start)) || stems.includes(speller.first(start))
+  // If some prefix of the written word would not find any of its stems, the unstemmed word is stored too.
   for (let end = folded.length; end > 0 && !first.startsWith(folded.slice(0, end)); end -= 1) {
     if (!isFound(folded.slice(0, end)))
       return [...stems, [...folded].slice(0, 63).join('') + unstemmedMark]
@@ -50,6 +55,7 @@ function storedWords(speller: Speller, written: string): string[] {
 }
 
 function spellCompound(speller: Speller, compound: string): SpelledCompound {
+  // The common case of one plain word. Turkish has its own lower case of `I`.
   if (/^[a-z]+$/i.test(compound) && speller.language !== 'turkish') {
     const [word = '', ...further] = storedWords(speller, compound.toLowerCase())
     const first = [word]

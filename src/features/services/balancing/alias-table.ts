@@ -22,7 +22,8 @@ export function aliasTable(weights: readonly number[]): AliasTable {
     ;(share < 1 ? small : large).push(index)
   })
   while (small.length > 0 && large.length > 0) {
-    const [taker, giver] = [small.pop() ?? 0, large.pop() ?? 0]
+    const taker = small.pop() ?? 0
+    const giver = large.pop() ?? 0
     alias[taker] = giver
     probability[giver] = (probability[giver] ?? 0) - (1 - (probability[taker] ?? 0))
     ;((probability[giver] ?? 0) < 1 ? small : large).push(giver)

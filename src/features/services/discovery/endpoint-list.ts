@@ -73,6 +73,7 @@ function diffEndpoints(
 function isSame(left: Endpoint, right: Endpoint): boolean {
   if (left === right) return true
   if (left.weight !== right.weight || left.address !== right.address) return false
-  const [a, b] = [Object.entries(left.metadata), right.metadata]
+  const a = Object.entries(left.metadata)
+  const b = right.metadata
   return a.length === Object.keys(b).length && a.every(([key, value]) => b[key] === value)
 }

@@ -27,7 +27,8 @@ export async function registerWithUniqueName(
   async function rename(): Promise<void> {
     const instance = suffixedName(runtime)
     observer.event('processNameShared', { service, name: process, instance })
-    const [replaced, registered] = [current, changes]
+    const replaced = current
+    const registered = changes
     try {
       current = await register(instance, changes, left.signal)
       await Promise.all([replaced.leave(), watch.close()])

@@ -205,7 +205,8 @@ function shuffle({ random }: Runtime, endpoints: readonly Endpoint[]): readonly 
   const mixed = [...endpoints]
   for (let last = mixed.length - 1; last > 0; last--) {
     const other = Math.floor(random.fraction('dns-shuffle') * (last + 1))
-    const [one, two] = [mixed[last], mixed[other]]
+    const one = mixed[last]
+    const two = mixed[other]
     if (one !== undefined && two !== undefined) [mixed[last], mixed[other]] = [two, one]
   }
   return mixed

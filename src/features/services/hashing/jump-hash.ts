@@ -69,8 +69,10 @@ export function jumpBucket({ high, low }: Hash64, count: number): number {
 
 /** The upper 32 bits of a product of two 32-bit numbers. */
 function multiplyHigh(one: number, other: number): number {
-  const [oneLow, oneHigh] = [one & 0xffff, one >>> 16]
-  const [otherLow, otherHigh] = [other & 0xffff, other >>> 16]
+  const oneLow = one & 0xffff
+  const oneHigh = one >>> 16
+  const otherLow = other & 0xffff
+  const otherHigh = other >>> 16
   const middle = oneHigh * otherLow + Math.floor((oneLow * otherLow) / 65_536)
   const inner = oneLow * otherHigh + (middle % 65_536)
   return oneHigh * otherHigh + Math.floor(middle / 65_536) + Math.floor(inner / 65_536)

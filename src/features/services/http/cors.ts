@@ -136,8 +136,9 @@ export function corsPolicy(options: CorsOptions): CorsPolicy {
 
   /** The value of `Access-Control-Allow-Origin`. */
   function allowedOrigin(exchange: HttpExchange): string | undefined {
+    if (isOpen) return '*'
     const origin = exchange.header('origin') ?? ''
-    return isOpen ? '*' : origins.has(origin) ? origin : undefined
+    return origins.has(origin) ? origin : undefined
   }
 
   return {

@@ -43,6 +43,10 @@ export function analyse(
   const next = canarySample(samples)
   const atBest = canarySample(samples, zToFail)
   const calls = Math.min(next.calls, present.calls)
+  /**
+   * A positive `z` assumes the worst of the canary and the best of the present release. A negative one does the
+   * opposite.
+   */
   const passes = (z: number) =>
     healthy(estimateHealth(z < 0 ? atBest : next, z), estimateHealth(present, -z))
   /** A rule may ask for more calls than there have been, which is no failure yet. */
@@ -68,7 +72,8 @@ export function canarySample({ next, present }: Samples, z = 0): Sample {
     count: 'cancelled' | 'overtaken' | 'unserved' | 'abandoned',
     shareMin = 0,
   ): number {
-    const [own, counted] = [next[count], present[count]]
+    const own = next[count]
+    const counted = present[count]
     if (!own || counted === undefined || present.calls === 0) return 0
     // A release with one process loses no hedges, however slow it is, because it gets none.
     const other = counted + (count === 'overtaken' ? (present.unhedged ?? 0) : 0)

@@ -82,7 +82,8 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     ttlMs: 5_000,
     accepts: (state) => !lifecycle.stopping.aborted && (state === null || state.format === 1),
     async work(ownership) {
-      const [records, runner] = [await node.port('records'), await shared.runner()]
+      const records = await node.port('records')
+      const runner = await shared.runner()
       const isLeaving = (): boolean => lifecycle.stopping.aborted || runner.isDraining
       const listedAs = serviceOf(ownership.state)
       const found = endpointsOf(listedAs)

@@ -56,8 +56,15 @@ export function xaExecutor(
   const { database } = options
   const store = openStore(node, name, database as Partial<BranchDatabase<unknown>>)
   const prefix = `hb-${deriveGid(node.namespace, name).slice(0, 16)}-`
-  /** By key. `null`: its connection is closing. */
+  /**
+   * The prepared branches that still have their connection (see `holdMs`), by key. `null` while that connection is
+   * closing.
+   */
   const held = new Map<string, Branch<unknown> | null>()
+  /**
+   * The identity of the database. The coordinator sends it back with the decision, which shows if the service has moved
+   * since.
+   */
   let databaseId: string | undefined
   stopped.addEventListener('abort', () => {
     for (const branch of held.values()) branch?.abandon()
@@ -85,6 +92,10 @@ export function xaExecutor(
     return JSON.parse(canonicalJson(subject, toWireValue(subject, result), 65_536)) ?? undefined
   }
 
+  /**
+   * The first phase. A repeated request is answered from the prepared transaction, or from the marker that its end has
+   * left.
+   */
   async function prepare(id: BranchId, received: ReceivedCall): Promise<BranchResponse> {
     const { signal } = received.context
     const prepared = await store.prepared()
@@ -136,11 +147,13 @@ export function xaExecutor(
     })
   }
 
+  /** The second phase. @returns how the branch has really ended, which may differ from `outcome`. */
   async function finish(id: BranchId, outcome: BranchOutcome): Promise<BranchOutcome> {
     const branch = held.get(id.key)
     if (branch) {
       held.delete(id.key)
       await branch.finish(outcome).finally(branch.abandon)
+      // A commit includes its marker. After a rollback, the store has yet to write one.
       if (outcome === 'committed') return outcome
     } else if (branch === null) await sleep(runtime.timers, closeMs)
     return store.finish(id, outcome).catch(async (error: unknown) => {

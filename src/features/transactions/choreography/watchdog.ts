@@ -49,6 +49,11 @@ const overdueTimeoutMs = 30_000
 const overdueRetryMs = 10_000
 const backlogRecheckMs = 5_000
 
+/**
+ * One turn of the owner. It applies the new events, and then does the first of these that fits: settle if an event is
+ * an end, wait until the deadline, wait while consumers have a backlog that may hold the missing event, or park the
+ * transaction and call `overdue` until that succeeds.
+ */
 export async function runWatchdog(
   watchdog: Watchdog,
   ownership: Ownership<ChoreographyState, End>,

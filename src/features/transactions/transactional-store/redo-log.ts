@@ -112,8 +112,11 @@ function createRedoLog(context: LogContext, recovered: Head): RedoLog {
         for (const commit of group) commit.resolve()
       } catch (error) {
         isBroken = true
-        for (const commit of group)
-          commit.reject(commit.writes.size > 0 || writes.size === 0 ? error : staleError())
+        for (const commit of group) {
+          // A read-only commit has no share in the outcome of the others' write, and can simply be repeated.
+          const isReaderAmongWriters = commit.writes.size === 0 && writes.size > 0
+          commit.reject(isReaderAmongWriters ? staleError() : error)
+        }
         // They may have read what the group wrote.
         for (const commit of queue.splice(0)) commit.reject(staleError())
       }
@@ -175,6 +178,7 @@ async function writeHead(context: LogContext, head: Head, writes: Writes): Promi
     return { version, log, length: value.length }
   } catch (error) {
     if (outcomeOf(error) !== 'unknown') throw error
+    // The stamp shows whether this write has arrived after all.
     const record = await readHead(context).catch(() => undefined)
     if (record?.log.stamp === stamp) return record
     throw error

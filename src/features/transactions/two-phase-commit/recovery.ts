@@ -23,9 +23,11 @@ interface SeenBranch {
   readonly startedAtMs: number
   /** Its age counts from here. */
   readonly sinceMs: number
+  /** A search for its record that the last scan has left unfinished. */
   search?: AsyncGenerator<void, string | undefined> | undefined
   /** The key of its record, or `null` if there is none. */
   owner?: string | null
+  /** The scans until a search that found nothing is repeated. */
   scansToSkip: number
 }
 
@@ -64,6 +66,7 @@ export function createRecoveryScan(
     branch.search = search
   }
 
+  /** @returns the stored decision of the branch's transaction, if it has one. An unsettled record is passed to the host. */
   async function outcomeOf(branch: SeenBranch, { log, adopt }: RecoveryHost) {
     if (terminate !== undefined && isOwn(branch)) return terminate(branch.xid)
     if (!branch.owner) await findOwner(branch, log)

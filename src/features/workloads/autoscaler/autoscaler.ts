@@ -229,7 +229,9 @@ function createGuardedMeter(
     }
     const isDue = state.nowMs - reportedAtMs >= reportEveryMs
     const isLasting = missed >= missedRoundsMax
-    if (isDue ? isLasting || failure !== undefined : isLasting && !isReported) {
+    const hasBecomeLasting = isLasting && !isReported
+    const isProblem = isLasting || failure !== undefined
+    if (hasBecomeLasting || (isDue && isProblem)) {
       observer.event('measurementMissed', { ...fields, ...failure })
       reportedAtMs = state.nowMs
       isReported = true

@@ -123,6 +123,7 @@ function createQueueMeter(source: QueueSource, targetMs: number): Meter {
       const used =
         handlers === 'hidden' ? Math.floor(wanted * probeShare) : inFlight / concurrency / busyShare
       const busy = Math.max(used, Math.min(1, backlog))
+      // Between half of the target and all of it, the number stays.
       return { copies: oldestMs > targetMs / 2 ? wanted : Math.min(wanted, busy), reason }
     }
     // An unchanged age means that the measurement is stuck.

@@ -35,6 +35,7 @@ function createValueSplitter({ path, reject }: TextFile) {
   const decode = strictDecode(utf8)
   const unreadable = reject(new UnreadableLine('encoding', 'the value is not UTF-8'))
   let line = 1
+  /** Between the brackets of the outer array, whose elements are the values. */
   let isInArray = false
   /** The state of the current value: its first line (0 between values), its bytes from earlier blocks and its bracket depth. */
   let valueLine = 0
@@ -95,6 +96,7 @@ function createValueSplitter({ path, reject }: TextFile) {
         if (depth > jsonDepthMax)
           throw fault(`the JSON is nested more than ${jsonDepthMax} levels deep`)
       } else if (depth === 0 && (byte === comma || byte === closeArray)) {
+        // A number, string or literal has no closing bracket, and ends at the next comma or at the end of the array.
         texts.push(take(bytes.subarray(from, at)))
         isInArray = byte === comma
       } else if (depth > 0 && (byte === closeArray || byte === closeObject)) {

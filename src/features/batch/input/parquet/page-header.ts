@@ -52,6 +52,10 @@ function readZigzag(cursor: Cursor): number {
   return value % 2 === 0 ? value / 2 : -(value + 1) / 2
 }
 
+/**
+ * A field begins with one byte: its type in the low half, and in the high half its distance from the previous field's
+ * number, or 0 if the number follows. Type 0 ends the struct. Values that no page header needs are skipped.
+ */
 function readStruct(cursor: Cursor): Struct {
   const struct: Struct = []
   for (let field = 0; ; ) {
@@ -78,13 +82,15 @@ export function parsePageHeader(bytes: Uint8Array): PageHeader | undefined {
   if (cursor.at > bytes.length) return undefined
   const isV2 = type === pageTypes.dataV2
   const own = (v1 ?? dictionary ?? v2 ?? []) as number[]
+  // All three structs begin with the count. The other three fields are those of `DataPageHeaderV2`.
   const [, count = 0, , , , definition = 0, repetition = 0, isCompressed = 1] = own
   const sizes = [uncompressedBytes, storedBytes, count, ...(isV2 ? [definition, repetition] : [])]
   if (!sizes.every((size) => typeof size === 'number' && size >= 0 && size < 2 ** 31))
     throw new Error('a page header is damaged')
   const isData = isV2 || type === pageTypes.data
+  const otherKind = type === pageTypes.dictionary ? 'dictionary' : 'other'
   return {
-    kind: isData ? 'data' : type === pageTypes.dictionary ? 'dictionary' : 'other',
+    kind: isData ? 'data' : otherKind,
     headerBytes: cursor.at,
     storedBytes: storedBytes as number,
     uncompressedBytes: uncompressedBytes as number,
@@ -121,7 +127,7 @@ export function encodePage(content: PageContent): Uint8Array {
   const size = repetition.length + definition.length + values.length
   const header = [
     ...encodeFields([pageTypes.dataV2, size, size]),
-    (5 << 4) | types.struct,
+    (5 << 4) | types.struct, // field 8, five after field 3
     ...encodeFields([count, nulls, rows, encoding, definition.length, repetition.length]),
     0,
     0,

@@ -1,6 +1,9 @@
 /**
  * Reads Parquet's hybrid of run-length encoding and bit packing, a part at a time. Levels, dictionary indexes and booleans
  * are stored in it.
+ *
+ * Each run begins with a varint. If it is even, half of it is the number of times that the following value repeats. If it is
+ * odd, the rest of its bits count groups of eight values, which are packed at `width` bits each, lowest bit first.
  */
 import { readVarint } from './page-header.ts'
 
@@ -13,6 +16,7 @@ export class RunReader {
   private readonly width: number
   /** The values that are left in the current run. */
   private left = 0
+  /** The value of a repeated run. It is unset in a packed run, whose next value begins at `packedAt` and `packedBit`. */
   private repeated: number | undefined
   private packedAt = 0
   private packedBit = 0
@@ -75,7 +79,7 @@ export class RunReader {
   private unpack(values: Int32Array, from: number, to: number): void {
     const { view, width } = this
     const mask = width === 32 ? -1 : ~(-1 << width)
-    // Before it, one word holds a whole value.
+    // Before this position, one read of 32 bits has a whole value. Wider values and the last bytes take the slow path.
     const wordEnd = width > 25 ? 0 : this.bytes.length - 3
     let at = this.packedAt
     let bit = this.packedBit

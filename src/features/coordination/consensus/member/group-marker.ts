@@ -35,6 +35,7 @@ export function createGroupMarker(options: LogOptions): GroupMarker {
   const needsCheck = options.bootstrap === undefined && founders.includes(process)
   const stopped = new AbortController()
   const wake = notifier(timers)
+  /** When the last check began, if it found the group new. */
   let newAtMs = -Infinity
   let writing: Promise<unknown> | undefined
   let firstWait: Promise<void> | undefined

@@ -112,6 +112,7 @@ export function createReadModel<Tx>(
     }
     await copies.createLive()
     const { live } = await readStored()
+    // A checkpoint of release 0.5 has no cursors by aggregate, and gets them here.
     if (live.cursors.size > 0 || !isOwn(model, live)) return
     const { cursors } = await withAggregate(sources, live)
     await run(() => insertCursors(model, live.generation, cursors))
@@ -177,7 +178,11 @@ function* park(model: ModelDefinition, stream: StreamName, nowMs: number): Trans
   yield* writeParked(model, live, rows, replaceRow(rows, old, row))
 }
 
-/** Runs before the first start. Projections of this process may share a table, as long as none of them is rebuilt. */
+/**
+ * Runs before the first start. If a stored projection that this process does not define has applied the same events to
+ * the same tables, this one was probably renamed. Projections of this process may share a table, as long as none of
+ * them is rebuilt.
+ */
 async function requireNoRename<Tx>(
   node: HoldfastNode,
   { path, sources }: ReadModelOptions<Tx>,

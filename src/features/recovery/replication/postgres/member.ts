@@ -46,8 +46,13 @@ export function createPostgresMember<Tx>(
   const { name, ttlMs } = settings
   const connection = reserveConnection(runtime, database)
   const timeoutMs = Math.ceil(ttlMs / 2)
+  /** The connection on which the setup was last checked. A new one may lead to a server with other settings. */
   let checked: RunQuery | undefined
 
+  /**
+   * @param promisedMax the highest term that the server may have promised before. A vote needs one below `term`, so it
+   * is given once.
+   */
   function command<Result>(
     term: number,
     promisedMax: number,

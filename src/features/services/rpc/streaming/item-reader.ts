@@ -36,7 +36,9 @@ export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemRe
   const slice = getTimeSlice(runtime)
   const frames: { readonly kind: number; readonly body: Uint8Array }[] = []
   const changed = notifier(timers)
+  /** What the writer may still send. */
   let { creditBytes } = options
+  /** The part of the window that is free, and that the writer has not been told of. */
   let owedBytes = streamWindowBytes - creditBytes
   let creditedMs = clock.monotonicMs()
   let ended: { readonly error: Error | undefined } | undefined

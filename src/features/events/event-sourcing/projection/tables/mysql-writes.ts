@@ -33,6 +33,7 @@ const modifiers = words('low_priority high_priority delayed quick ignore into')
 const joiners = words(', join straight_join')
 const endOfTables = words('where order limit returning')
 
+/** Splits the text into terms, joins dotted names, and nests what stands in parentheses. */
 function parse(text: string): Term[] {
   const outer: Term[][] = []
   const top: Term[] = []
@@ -83,6 +84,7 @@ function before(terms: readonly Term[], ends: ReadonlySet<string>): readonly Ter
 /** The tables of a join. Subqueries and table functions cannot be written. */
 function references(terms: readonly Term[]): Reference[] {
   return terms.flatMap(({ path, inner }, index) => {
+    // In `USE INDEX FOR JOIN (…)`, no table follows the word JOIN.
     const isHint = terms[index - 2]?.word === 'for'
     if (index > 0 && (!joiners.has(terms[index - 1]?.word ?? '') || isHint)) return []
     if (inner) return queries.has(inner[0]?.word ?? '') ? [] : references(inner)
@@ -95,6 +97,7 @@ function references(terms: readonly Term[]): Reference[] {
   })
 }
 
+/** Finds the table that a name or alias stands for. */
 function resolve(joined: readonly Reference[], name: string): MysqlWrite[] {
   const found = joined.filter(({ names }) => names.includes(name.toLowerCase()))
   return (found.length > 0 ? found : [{ table: name }]).map(({ table }) => ({
@@ -129,9 +132,11 @@ function statementWrites(terms: readonly Term[]): MysqlWrite[] {
   const [first, second] = terms
   if (first === undefined) return []
   const after = (ends: ReadonlySet<string>) => terms.slice(before(terms, ends).length)
+  // MariaDB's `SET STATEMENT variable = value FOR statement`.
   if (first.word === 'set' && second?.word === 'statement')
     return statementWrites(after(words('for')).slice(1))
   if (first.word === 'with') return statementWrites(after(verbs))
+  // A longer BEGIN opens a compound statement, which may write anything.
   if (harmless.has(first.word) || (first.word === 'begin' && terms.length <= 2)) return []
   const rest = terms.slice(terms.findIndex(({ word }, index) => index > 0 && !modifiers.has(word)))
   if (first.word === 'update') return updateWrites(rest)

@@ -56,12 +56,18 @@ const catalogue = {
   },
 }
 
-/** The index that is being inherited. A part does not see the failure of its own statement. */
+/**
+ * Names the index that is being inherited. A transaction part cannot catch the failure of its own statement, so
+ * `namingIndex` reads this afterwards.
+ */
 export interface Inheriting {
   index?: string | undefined
 }
 
-/** The server's error for an index that does not fit a changed column names only the column or its type. */
+/**
+ * Adds the index's name to a failure of `work`. The server's error names only the column that does not fit, or its
+ * type.
+ */
 export async function namingIndex<Result>(
   { path }: ModelDefinition,
   work: (inheriting: Inheriting) => Promise<Result>,
