@@ -217,6 +217,7 @@ async function resolveLoneArray(
   const readsElements = names.has('length') || names.has('0')
   return readsElements && [...names].every(isArrayMember) ? asOneRecord : elements
 }
+
 async function validateBatch(
   schema: Schema<unknown>,
   batch: Batch,

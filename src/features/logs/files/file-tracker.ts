@@ -298,6 +298,7 @@ function numberStreams(tracking: Tracking, fresh: Tail[]): void {
     tracking.tails.add(tail)
   }
 }
+
 /**
  * A file that was written and rotated between two scans has no stream, and under a name of its own it looks like any
  * other sibling. It is not collected, but named.

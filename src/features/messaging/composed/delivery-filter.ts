@@ -39,6 +39,7 @@ interface CopyRef {
   readonly key: string
   readonly copy: string
 }
+
 /** A delivery as the consumer got it. */
 interface HeldDelivery {
   readonly delivery: Delivery

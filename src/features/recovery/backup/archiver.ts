@@ -200,28 +200,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     await previous?.close()
     await ship()
     await attempt('retention', () => clearBefore(number))
-    await reportGap()
-  }
-
-  /** Reports a time before the current generation to which no restore is possible. */
-  async function reportGap(): Promise<void> {
-    const gap = (await backup.refreshStatus()).find(({ beforeMs }) => beforeMs === current?.sinceMs)
-    if (gap === undefined) return
-    const after = formatTime(gap.afterMs)
-    const before = formatTime(gap.beforeMs)
-    node.observer.event('backupInterrupted', { name, after, before })
-  }
-
-  /** Verifies the base backup of the newest generation, and the whole log of the previous one. */
-  async function runDrills(): Promise<void> {
-    const [newest, previous] = (await archive.generations()).filter(isComplete).reverse()
-    if (newest === undefined) return
-    if (newest.verifiedMs === undefined) await backup.drill(undefined, signal)
-    if (previous === undefined || previous.isDamaged) return
-    const end = await archive.readLogEnd(previous.number)
-    if (end === undefined || end.untilMs !== previous.verifiedMs) {
-      await backup.drill(undefined, signal, newest.number)
-    }
+    await reportGap(backup, current.sinceMs)
   }
 
   async function applyRetention(): Promise<void> {
@@ -240,7 +219,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     const dueInMs = (): number => nextBaseMs - clock.wallMs()
     for (let failures = 0; !signal.aborted; ) {
       const hasBase = dueInMs() > 0 || (await attempt('base', createGeneration))
-      const isVerified = hasBase && (await attempt('drill', runDrills))
+      const isVerified = hasBase && (await attempt('drill', () => runDrills(backup, signal)))
       const isPruned = hasBase && (await attempt('retention', applyRetention))
       if (isVerified && !isDamaged) damagedInRow = 0
       failures = isVerified && isPruned ? 0 : failures + 1
@@ -291,6 +270,28 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   status.onSuccess('start')
   await Promise.all([maintain(), shipContinuously(), checkContinuously()])
   await current?.close()
+}
+
+/** Reports a time before the generation that begins at `sinceMs` to which no restore is possible. */
+async function reportGap(backup: OpenBackup, sinceMs: number): Promise<void> {
+  const gap = (await backup.refreshStatus()).find(({ beforeMs }) => beforeMs === sinceMs)
+  if (gap === undefined) return
+  const after = formatTime(gap.afterMs)
+  const before = formatTime(gap.beforeMs)
+  backup.node.observer.event('backupInterrupted', { name: backup.settings.name, after, before })
+}
+
+/** Verifies the base backup of the newest generation, and the whole log of the previous one. */
+async function runDrills(backup: OpenBackup, signal: AbortSignal): Promise<void> {
+  const { archive } = backup
+  const [newest, previous] = (await archive.generations()).filter(isComplete).reverse()
+  if (newest === undefined) return
+  if (newest.verifiedMs === undefined) await backup.drill(undefined, signal)
+  if (previous === undefined || previous.isDamaged) return
+  const end = await archive.readLogEnd(previous.number)
+  if (end === undefined || end.untilMs !== previous.verifiedMs) {
+    await backup.drill(undefined, signal, newest.number)
+  }
 }
 
 /** Of Node's four threads for compression and files, one stays free for the service. */

@@ -82,6 +82,7 @@ export function createCatalog(context: IndexContext): Catalog {
   const turns = { begun: 0, ended: 0 }
   /** The last view whose layout `usable` has checked. */
   let checked: View | undefined
+
   function read(ageMs: number): Promise<View> {
     const nowMs = clock.monotonicMs()
     if (latest !== undefined && nowMs - latest.readAtMs < ageMs) return Promise.resolve(latest)

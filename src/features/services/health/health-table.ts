@@ -8,7 +8,9 @@
  *
  * Each process decides from its own observations, so processes can disagree.
  */
+
 import type { Observer } from '../../../core/observability/observer.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { CallResult } from '../balancing/picker.ts'
@@ -44,32 +46,6 @@ export interface HealthTableOptions {
 
 export type EndpointState = 'healthy' | 'warming' | 'ejected' | 'unhealthy'
 
-export interface HealthTable {
-  /** The ids of the ejected, the unhealthy, and the new ones that have not passed a check yet. */
-  readonly excluded: ReadonlySet<string>
-  readonly ramp: SlowStart
-  tracked(): ReadonlyMap<string, Readonly<EndpointHealth>>
-  usableWeight(): number
-  isPanicking(): boolean
-  /** Set while the first list is being checked, for at most half a second. */
-  checking(): Promise<void> | undefined
-  /** Whether an endpoint is past its startup, even if it has failed since. */
-  hasStarted(): boolean
-  update(endpoints: readonly Endpoint[]): void
-  /** Ends the ejections whose time is over. */
-  readmit(): void
-  /** @param avoided the endpoints that could not have got this call, and so are no measure for it. */
-  reportLatency(id: string, result: CallResult, tookMs: number, avoided?: ReadonlySet<string>): void
-  /** `undefined`: not listed, or drained. */
-  stateOf(id: string): EndpointState | undefined
-  /** What is wrong with it. A failing endpoint stays `healthy` while too many others are ejected. */
-  reasonOf(id: string): string | undefined
-  /** Counts a call, also one that went to an endpoint without a pick, as in a sticky session. */
-  report(id: string, result: CallResult, cause?: string): void
-  /** Ends the checks. An empty list does so too, until the next list. */
-  close(): void
-}
-
 interface EndpointHealth extends Ejection, Latency {
   endpoint: Endpoint
   isUnhealthy: boolean
@@ -86,158 +62,259 @@ const ejectedShareMax = 0.5
 const peersMax = 8
 const firstChecksMs = 500
 
-export function healthTable(options: HealthTableOptions): HealthTable {
-  const { runtime, observer, service, checks, slowStartMs = 0, panicShare = 0.3 } = options
-  const { clock, random } = runtime
-  const ramp = slowStart(clock, slowStartMs)
+export class HealthTable {
+  readonly ramp: SlowStart
+  readonly #options: HealthTableOptions
+  readonly #panicShare: number
+  readonly #clock: Clock
   /** The listed endpoints that have a weight, by id. */
-  let tracked = new Map<string, EndpointHealth>()
-  const ejected = new Set<EndpointHealth>()
-  const excluded = new Set<string>()
+  #tracked = new Map<string, EndpointHealth>()
+  readonly #ejected = new Set<EndpointHealth>()
+  readonly #excluded = new Set<string>()
   /** New endpoints that have not passed a check yet. They count neither towards panic nor towards the limit of ejections. */
-  const starting = new Set<string>()
+  readonly #starting = new Set<string>()
   /** Those of the first list, until their first result. They are new only to this process, so any result ends their start. */
-  const unchecked = new Set<string>()
+  readonly #unchecked = new Set<string>()
   /** Pending until `unchecked` is empty, which `onAllChecked` signals, or until `firstChecksMs` has passed. */
-  let checking: Promise<void> | undefined
-  let onAllChecked = (): void => {}
+  #checking: Promise<void> | undefined
+  #onAllChecked = (): void => {}
   /** The sum of the weights of the endpoints that are not excluded. */
-  let usableWeight = 0
+  #usableWeight = 0
   /** No ejection ends before this, so most calls of `readmit` need not look at the endpoints. */
-  let nextReturnMs = Number.POSITIVE_INFINITY
-  let isPanicking = false
-  let isClosed = false
-  let hasHadEndpoints = false
+  #nextReturnMs = Number.POSITIVE_INFINITY
+  #isPanicking = false
+  #isClosed = false
+  #hasHadEndpoints = false
 
-  function checkPanic(): void {
-    const usable = tracked.size - excluded.size
-    const listed = tracked.size - starting.size
-    const hasTooFew = usable < listed * panicShare
-    if (unchecked.size > 0 || isPanicking === hasTooFew) return
-    isPanicking = hasTooFew
-    const fields = { service, usable, listed }
-    if (isPanicking) observer.event('panicBegan', fields)
-    else observer.event('panicEnded', fields)
+  constructor(options: HealthTableOptions) {
+    this.#options = options
+    this.#panicShare = options.panicShare ?? 0.3
+    this.#clock = options.runtime.clock
+    this.ramp = slowStart(this.#clock, options.slowStartMs ?? 0)
   }
 
-  function onHealthChange(health: EndpointHealth, isSilent = false): void {
-    const { id, instance, weight } = health.endpoint
-    const isExcluded = health.isUnhealthy || ejected.has(health)
-    if (isExcluded === excluded.has(id)) return
-    usableWeight += isExcluded ? -weight : weight
-    if (isExcluded) {
-      excluded.add(id)
-      ramp.end(id)
-    } else {
-      excluded.delete(id)
-      ramp.begin(health.endpoint)
-      if (!isSilent) observer.event('endpointReturned', { service, instance })
+  /** The ids of the ejected, the unhealthy, and the new ones that have not passed a check yet. */
+  get excluded(): ReadonlySet<string> {
+    return this.#excluded
+  }
+
+  tracked(): ReadonlyMap<string, Readonly<EndpointHealth>> {
+    return this.#tracked
+  }
+
+  usableWeight(): number {
+    return this.#usableWeight
+  }
+
+  isPanicking(): boolean {
+    return this.#isPanicking
+  }
+
+  /** Set while the first list is being checked, for at most half a second. */
+  checking(): Promise<void> | undefined {
+    return this.#checking
+  }
+
+  /** Whether an endpoint is past its startup, even if it has failed since. */
+  hasStarted(): boolean {
+    return this.#tracked.size > this.#starting.size
+  }
+
+  update(endpoints: readonly Endpoint[]): void {
+    const next = new Map<string, EndpointHealth>()
+    this.#usableWeight = 0
+    for (const endpoint of endpoints) {
+      if (endpoint.weight === 0 || next.has(endpoint.id)) continue
+      const health = this.#tracked.get(endpoint.id) ?? this.#track(endpoint)
+      health.endpoint = endpoint
+      next.set(endpoint.id, health)
+      if (!this.#excluded.has(endpoint.id)) this.#usableWeight += endpoint.weight
     }
-    checkPanic()
+    for (const [id, health] of this.#tracked) {
+      if (next.has(id)) continue
+      health.checking?.abort()
+      this.#ejected.delete(health)
+      this.#excluded.delete(id)
+      this.#starting.delete(id)
+      this.#unchecked.delete(id)
+      this.ramp.end(id)
+    }
+    this.#tracked = next
+    if (this.#unchecked.size === 0) this.#onAllChecked()
+    else if (!this.#hasHadEndpoints) this.#awaitFirstChecks()
+    this.#hasHadEndpoints ||= next.size > 0
+    this.#checkPanic()
   }
 
-  function readmit(): void {
-    if (ejected.size === 0) return
-    const nowMs = clock.monotonicMs()
-    if (nowMs < nextReturnMs) return
-    nextReturnMs = Number.POSITIVE_INFINITY
-    for (const health of ejected) {
-      if (health.untilMs > nowMs) nextReturnMs = Math.min(nextReturnMs, health.untilMs)
-      else ejected.delete(health)
-      onHealthChange(health)
+  /** Ends the ejections whose time is over. */
+  readmit(): void {
+    if (this.#ejected.size === 0) return
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs < this.#nextReturnMs) return
+    this.#nextReturnMs = Number.POSITIVE_INFINITY
+    for (const health of this.#ejected) {
+      if (health.untilMs > nowMs) this.#nextReturnMs = Math.min(this.#nextReturnMs, health.untilMs)
+      else this.#ejected.delete(health)
+      this.#onHealthChange(health)
     }
   }
 
-  const mayEject = (): boolean =>
-    excluded.size - starting.size + 1 <= (tracked.size - starting.size) * ejectedShareMax
-
-  function beginEjection(health: EndpointHealth): void {
-    eject(health, clock.monotonicMs(), random.fraction('outlier-ejection'))
-    ejected.add(health)
-    nextReturnMs = Math.min(nextReturnMs, health.untilMs)
-  }
-
-  /** A slow endpoint is better than a failing one, and gives up its place among the ejected. */
-  function makeRoom(): void {
-    if (mayEject()) return
-    const slow = [...ejected].find((other) => other.failures === 0)
-    if (slow === undefined) return
-    ejected.delete(slow)
-    onHealthChange(slow)
-  }
-
-  function recordFailure(health: EndpointHealth, cause: string | undefined): void {
-    const failures = ++health.failures
-    if (failures < failuresMax) return
-    health.reason = `failed ${failures} calls in a row${cause ? `: ${cause.slice(0, 200)}` : ''}`
-    makeRoom()
-    if (!mayEject()) return
-    beginEjection(health)
-    const { instance } = health.endpoint
-    const fields = { service, instance, failures, forMs: health.forMs }
-    observer.event('endpointEjected', cause === undefined ? fields : { ...fields, error: cause })
-    onHealthChange(health)
-  }
-
-  function report(id: string, result: CallResult, cause?: string): void {
-    const health = tracked.get(id)
+  /** Counts a call, also one that went to an endpoint without a pick, as in a sticky session. */
+  report(id: string, result: CallResult, cause?: string): void {
+    const health = this.#tracked.get(id)
     // Ignore calls that were already in flight when the endpoint was excluded.
-    if (health === undefined || excluded.has(id)) return
-    if (result === 'failed') recordFailure(health, cause)
+    if (health === undefined || this.#excluded.has(id)) return
+    if (result === 'failed') this.#recordFailure(health, cause)
     if (result !== 'succeeded') return
     health.reason = undefined
-    recordSuccess(health, clock)
+    recordSuccess(health, this.#clock)
   }
 
-  function reportLatency(
+  /** @param avoided the endpoints that could not have got this call, and so are no measure for it. */
+  reportLatency(
     id: string,
     result: CallResult,
     tookMs: number,
     avoided?: ReadonlySet<string>,
   ): void {
-    const health = tracked.get(id)
+    const { observer, service } = this.#options
+    const health = this.#tracked.get(id)
     const isAbandoned = result === 'cancelled'
-    if (health === undefined || excluded.has(id)) return
+    if (health === undefined || this.#excluded.has(id)) return
     if (result === 'failed' || (isAbandoned && tookMs === 0)) return
-    const call = { tookMs, nowMs: clock.monotonicMs(), isAbandoned }
-    const reason = recordLatency(health, call, () => peersOf(id, tracked, avoided ?? excluded))
-    if (reason === undefined || !mayEject()) return
+    const call = { tookMs, nowMs: this.#clock.monotonicMs(), isAbandoned }
+    const reason = recordLatency(health, call, () =>
+      peersOf(id, this.#tracked, avoided ?? this.#excluded),
+    )
+    if (reason === undefined || !this.#mayEject()) return
     health.reason = reason
-    beginEjection(health)
-    // No failures mark the ejection as one for slowness: see `makeRoom`.
+    this.#beginEjection(health)
+    // `#makeRoom` knows an ejection for slowness by its lack of failures.
     health.failures = 0
     const { instance } = health.endpoint
     observer.event('slowEndpointEjected', { service, instance, reason, forMs: health.forMs })
-    onHealthChange(health)
+    this.#onHealthChange(health)
+  }
+
+  /** What is wrong with it. A failing endpoint stays `healthy` while too many others are ejected. */
+  reasonOf(id: string): string | undefined {
+    const health = this.#tracked.get(id)
+    return health?.isUnhealthy ? `fails its health checks: ${health.checkFailure}` : health?.reason
+  }
+
+  /** `undefined`: not listed, or drained. */
+  stateOf(id: string): EndpointState | undefined {
+    this.readmit()
+    const health = this.#tracked.get(id)
+    if (health === undefined) return undefined
+    if (health.isUnhealthy) return 'unhealthy'
+    if (this.#ejected.has(health)) return 'ejected'
+    // A sticky session stays on an endpoint whose first check is under way.
+    return this.ramp.warming.has(id) || this.#starting.has(id) ? 'warming' : 'healthy'
+  }
+
+  /** Ends the checks. An empty list does so too, until the next list. */
+  close(): void {
+    this.#isClosed = true
+    this.#onAllChecked()
+    for (const health of this.#tracked.values()) health.checking?.abort()
+  }
+
+  #checkPanic(): void {
+    const { service, observer } = this.#options
+    const usable = this.#tracked.size - this.#excluded.size
+    const listed = this.#tracked.size - this.#starting.size
+    const hasTooFew = usable < listed * this.#panicShare
+    if (this.#unchecked.size > 0 || this.#isPanicking === hasTooFew) return
+    this.#isPanicking = hasTooFew
+    const fields = { service, usable, listed }
+    if (this.#isPanicking) observer.event('panicBegan', fields)
+    else observer.event('panicEnded', fields)
+  }
+
+  #onHealthChange(health: EndpointHealth, isSilent = false): void {
+    const { observer, service } = this.#options
+    const { id, instance, weight } = health.endpoint
+    const isExcluded = health.isUnhealthy || this.#ejected.has(health)
+    if (isExcluded === this.#excluded.has(id)) return
+    this.#usableWeight += isExcluded ? -weight : weight
+    if (isExcluded) {
+      this.#excluded.add(id)
+      this.ramp.end(id)
+    } else {
+      this.#excluded.delete(id)
+      this.ramp.begin(health.endpoint)
+      if (!isSilent) observer.event('endpointReturned', { service, instance })
+    }
+    this.#checkPanic()
+  }
+
+  #mayEject(): boolean {
+    const excluded = this.#excluded.size - this.#starting.size
+    const listed = this.#tracked.size - this.#starting.size
+    return excluded + 1 <= listed * ejectedShareMax
+  }
+
+  #beginEjection(health: EndpointHealth): void {
+    const { random } = this.#options.runtime
+    eject(health, this.#clock.monotonicMs(), random.fraction('outlier-ejection'))
+    this.#ejected.add(health)
+    this.#nextReturnMs = Math.min(this.#nextReturnMs, health.untilMs)
+  }
+
+  /** A slow endpoint is better than a failing one, and gives up its place among the ejected. */
+  #makeRoom(): void {
+    if (this.#mayEject()) return
+    const slow = [...this.#ejected].find((other) => other.failures === 0)
+    if (slow === undefined) return
+    this.#ejected.delete(slow)
+    this.#onHealthChange(slow)
+  }
+
+  #recordFailure(health: EndpointHealth, cause: string | undefined): void {
+    const { service, observer } = this.#options
+    const failures = ++health.failures
+    if (failures < failuresMax) return
+    health.reason = `failed ${failures} calls in a row${cause ? `: ${cause.slice(0, 200)}` : ''}`
+    this.#makeRoom()
+    if (!this.#mayEject()) return
+    this.#beginEjection(health)
+    const { instance } = health.endpoint
+    const fields = { service, instance, failures, forMs: health.forMs }
+    observer.event('endpointEjected', cause === undefined ? fields : { ...fields, error: cause })
+    this.#onHealthChange(health)
   }
 
   /** Takes a verdict of the active checks. @param error `undefined` if the endpoint is healthy. */
-  function onChecked(health: EndpointHealth, error: string | undefined): void {
+  #onChecked(health: EndpointHealth, error: string | undefined): void {
+    const { observer, service } = this.#options
     const { id, instance } = health.endpoint
     const wasUnhealthy = health.isUnhealthy
-    const isFirst = unchecked.delete(id)
-    if (error === undefined || isFirst) starting.delete(id)
-    else if (!excluded.has(id)) makeRoom()
+    const isFirst = this.#unchecked.delete(id)
+    if (error === undefined || isFirst) this.#starting.delete(id)
+    else if (!this.#excluded.has(id)) this.#makeRoom()
     health.isUnhealthy = error !== undefined
     health.checkFailure = error
     if (health.isUnhealthy) observer.event('healthCheckFailed', { service, instance, error })
-    onHealthChange(health, !wasUnhealthy)
+    this.#onHealthChange(health, !wasUnhealthy)
     if (!isFirst) return
-    ramp.end(id)
-    checkPanic()
-    if (unchecked.size === 0) onAllChecked()
+    this.ramp.end(id)
+    this.#checkPanic()
+    if (this.#unchecked.size === 0) this.#onAllChecked()
   }
 
-  function awaitFirstChecks(): void {
+  #awaitFirstChecks(): void {
+    const { runtime } = this.#options
     const checked = new Promise<void>((resolve) => {
-      onAllChecked = resolve
+      this.#onAllChecked = resolve
     })
-    checking = settledWithin(runtime.timers, firstChecksMs, checked).then(() => {
-      checking = undefined
+    this.#checking = settledWithin(runtime.timers, firstChecksMs, checked).then(() => {
+      this.#checking = undefined
     })
   }
 
-  function track(endpoint: Endpoint): EndpointHealth {
+  #track(endpoint: Endpoint): EndpointHealth {
+    const { checks, runtime } = this.#options
     const health: EndpointHealth = {
       ...neverEjected(),
       ...unknownLatency(),
@@ -245,78 +322,18 @@ export function healthTable(options: HealthTableOptions): HealthTable {
       isUnhealthy: false,
     }
     // Endpoints of the first list are new only to this process, so they get no slow start.
-    if (tracked.size > 0) ramp.begin(endpoint)
-    if (checks === undefined || isClosed) return health
+    if (this.#tracked.size > 0) this.ramp.begin(endpoint)
+    if (checks === undefined || this.#isClosed) return health
     health.checking = new AbortController()
     const { signal } = health.checking
-    if (!hasHadEndpoints && !options.isCanary) unchecked.add(endpoint.id)
-    starting.add(endpoint.id)
-    excluded.add(endpoint.id)
-    ramp.end(endpoint.id)
+    if (!this.#hasHadEndpoints && !this.#options.isCanary) this.#unchecked.add(endpoint.id)
+    this.#starting.add(endpoint.id)
+    this.#excluded.add(endpoint.id)
+    this.ramp.end(endpoint.id)
     runtime.tasks.spawn(`health checks of ${endpoint.instance}`, () =>
-      checkEndpoint(runtime, checks, endpoint, signal, (error) => onChecked(health, error)),
+      checkEndpoint(runtime, checks, endpoint, signal, (error) => this.#onChecked(health, error)),
     )
     return health
-  }
-
-  function update(endpoints: readonly Endpoint[]): void {
-    const next = new Map<string, EndpointHealth>()
-    usableWeight = 0
-    for (const endpoint of endpoints) {
-      if (endpoint.weight === 0 || next.has(endpoint.id)) continue
-      const health = tracked.get(endpoint.id) ?? track(endpoint)
-      health.endpoint = endpoint
-      next.set(endpoint.id, health)
-      if (!excluded.has(endpoint.id)) usableWeight += endpoint.weight
-    }
-    for (const [id, health] of tracked) {
-      if (next.has(id)) continue
-      health.checking?.abort()
-      ejected.delete(health)
-      excluded.delete(id)
-      starting.delete(id)
-      unchecked.delete(id)
-      ramp.end(id)
-    }
-    tracked = next
-    if (unchecked.size === 0) onAllChecked()
-    else if (!hasHadEndpoints) awaitFirstChecks()
-    hasHadEndpoints ||= next.size > 0
-    checkPanic()
-  }
-
-  return {
-    excluded,
-    ramp,
-    tracked: () => tracked,
-    usableWeight: () => usableWeight,
-    isPanicking: () => isPanicking,
-    checking: () => checking,
-    hasStarted: () => tracked.size > starting.size,
-    update,
-    readmit,
-    report,
-    reportLatency,
-    reasonOf(id) {
-      const health = tracked.get(id)
-      return health?.isUnhealthy
-        ? `fails its health checks: ${health.checkFailure}`
-        : health?.reason
-    },
-    stateOf(id) {
-      readmit()
-      const health = tracked.get(id)
-      if (health === undefined) return undefined
-      if (health.isUnhealthy) return 'unhealthy'
-      if (ejected.has(health)) return 'ejected'
-      // A sticky session stays on an endpoint whose first check is under way.
-      return ramp.warming.has(id) || starting.has(id) ? 'warming' : 'healthy'
-    },
-    close() {
-      isClosed = true
-      onAllChecked()
-      for (const health of tracked.values()) health.checking?.abort()
-    },
   }
 }
 

@@ -2,7 +2,7 @@
  * Adds endpoint health and the option `prefer` to any balancer.
  */
 import type { Choice, EndpointFilter, Picker } from '../balancing/picker.ts'
-import { type HealthTable, type HealthTableOptions, healthTable } from './health-table.ts'
+import { HealthTable, type HealthTableOptions } from './health-table.ts'
 import { failuresMax } from './outlier-ejection.ts'
 
 export interface HealthyPickerOptions extends HealthTableOptions {
@@ -18,7 +18,7 @@ export type HealthyPicker = Picker &
 
 export function healthyPicker(picker: Picker, options: HealthyPickerOptions): HealthyPicker {
   const { runtime, ejectSlow = false, trialMs = 0 } = options
-  const table = healthTable(options)
+  const table = new HealthTable(options)
   const { excluded, ramp } = table
   /** The trial calls in flight: until when each keeps other calls from its endpoint. */
   const trials = new Map<string, number>()
@@ -84,12 +84,12 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
 
   return {
     name: picker.name,
-    stateOf: table.stateOf,
-    reasonOf: table.reasonOf,
-    checking: table.checking,
-    hasStarted: table.hasStarted,
-    report: table.report,
-    close: table.close,
+    stateOf: (id) => table.stateOf(id),
+    reasonOf: (id) => table.reasonOf(id),
+    checking: () => table.checking(),
+    hasStarted: () => table.hasStarted(),
+    report: (id, result, cause) => table.report(id, result, cause),
+    close: () => table.close(),
     update(endpoints) {
       picker.update(endpoints)
       table.update(endpoints)

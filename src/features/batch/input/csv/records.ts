@@ -89,6 +89,7 @@ export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Bat
   for (const batch of parser.parse(true)) yield totals.pass(batch)
   if (totals.isWaiting) yield totals.end(await hasNoRow(file, layout, await nextStart()))
 }
+
 /**
  * Unreadable lines are blank in the sample. If one of them could be the header, the wrong row would be chosen, so that
  * fails.

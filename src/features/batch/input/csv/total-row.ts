@@ -41,6 +41,7 @@ type Relation =
   | 'gap'
   /** No evidence: missing in a column with other gaps, or zero below zeros. */
   | 'empty'
+
 /** The numbers of a column, read with one decimal separator. */
 interface Numbers {
   readonly decimal: Decimal
