@@ -3,6 +3,14 @@
  * sent, and a retry gets the same status, headers and body without running the handler.
  *
  * A server error is stored too, because the handler may have had an effect. After a crash, it runs again with the same `requestId`.
+ *
+ * `replyTo` takes a request through these steps:
+ *
+ * 1. It validates the key and the body.
+ * 2. `locate` derives the id of the stored response from the key and the caller (`key-scope.ts`), so that callers cannot read
+ *    each other's responses.
+ * 3. A caller that is known by a cookie can change between a request and its retry, so `key-guard.ts` wraps the run.
+ * 4. `runOnce` replays the stored response, or runs the handler and stores its response.
  */
 
 import {
@@ -121,27 +129,8 @@ export function idempotentStep<Request>(
     // The boundary of a multipart body changes with each repeat, and parsers keep its files elsewhere.
     const isMultipart = /^multipart\//i.test(exchange.header('content-type') ?? '')
     const body = isMultipart ? 'not-parsed' : await exchange.body()
-    if (body === 'too-large') {
-      return invalidReply(
-        413,
-        'invalid-argument',
-        `Expected a body of at most ${bodyBytesMax} bytes.`,
-      )
-    }
-    if (body === 'too-deep') {
-      return invalidReply(
-        400,
-        'invalid-argument',
-        `Expected a body that is nested at most ${depthMax} levels deep. Nothing was done.`,
-      )
-    }
-    if (body === 'not-parsed') {
-      return invalidReply(
-        415,
-        'invalid-argument',
-        'Expected a body that this route parses, and not multipart.',
-      )
-    }
+    if (typeof body === 'string') return refuseBody(body)
+
     // A repeat whose session cannot be read must not run again as that of a guest.
     if (getOwner === undefined && state.session?.error !== undefined) state.session.require()
     const { id, run, user, isAnonymous, sender } = await locate(exchange, key, body)
@@ -156,15 +145,15 @@ export function idempotentStep<Request>(
         ? withKeyGuard(run, idempotency as Idempotency, guardedRequest)
         : run
     const reply = await runOnce(exchange, guarded, { id, sender, holdMaxMs, isFinal }, handled)
-    if (getOwner === undefined && state.isCaptured && state.hasNewSessionId && isFinal(reply)) {
-      // The handler has created a session, as a sign-up does, and a repeat will come with its cookie.
-      try {
-        const next = await locate(exchange, key, body)
-        if (next.id !== id) await next.run(next.id, async () => toStoredReply(reply, next.sender))
-      } catch (error) {
-        // As in `runOnce`, the client must still learn that the work was done.
-        if (!isHoldfastError(error)) throw error
-      }
+    const hasNewCaller = getOwner === undefined && state.isCaptured && state.hasNewSessionId
+    if (!hasNewCaller || !isFinal(reply)) return reply
+    // The handler has created a session, as a sign-up does. A retry will come with its cookie, and must find the response too.
+    try {
+      const next = await locate(exchange, key, body)
+      if (next.id !== id) await next.run(next.id, async () => toStoredReply(reply, next.sender))
+    } catch (error) {
+      // As in `runOnce`, the client must still learn that the work was done.
+      if (!isHoldfastError(error)) throw error
     }
     return reply
   }
@@ -189,6 +178,8 @@ export function idempotentStep<Request>(
     const sender = scope?.sender
     if (id === unscopedId) return { id, user, isAnonymous, sender, run }
 
+    // The request may have begun under the id without a scope. Its stored response, or its count of attempts, then carries
+    // over.
     const find: FindUnscoped | undefined = Reflect.get(idempotency, findUnscoped)
     const runAfterUnscoped: Run = async (id, work) => {
       const found = await find?.(unscopedId, request, scope?.proof)
@@ -206,6 +197,16 @@ export function idempotentStep<Request>(
     if (safeMethods.has(exchange.method) || exchange.state.isCaptured) return exchange.proceed()
     exchange.respond(await replyTo(exchange))
   }
+}
+
+function refuseBody(reason: 'too-large' | 'too-deep' | 'not-parsed'): Reply {
+  const code = 'invalid-argument'
+  if (reason === 'too-large')
+    return invalidReply(413, code, `Expected a body of at most ${bodyBytesMax} bytes.`)
+  if (reason === 'not-parsed')
+    return invalidReply(415, code, 'Expected a body that this route parses, and not multipart.')
+  const detail = `Expected a body that is nested at most ${depthMax} levels deep. Nothing was done.`
+  return invalidReply(400, code, detail)
 }
 
 /** Whether retries get this response, instead of running the handler. */
@@ -257,6 +258,7 @@ async function runOnce(
     const { status } = handled.reply
     const isSettled = !handled.isOtherCaller && status === (handled.keptStatus ?? status)
     if (isSettled && isFinal(handled.reply)) return toStoredReply(handled.reply, sender)
+    // This error stores no response, so a retry runs the handler again. The client gets `handled.reply` below.
     throw new OutcomeUnknownError(`the handler answered ${status}`)
   }
   try {

@@ -1,6 +1,16 @@
 /**
  * The scope of an idempotency key whose request has no owner. It should stay the same for every retry, because a retry in
  * another scope does not get the stored response.
+ *
+ * The scope is the first of these that the request has, and becomes part of the stored id:
+ *
+ *   claimed   the user that `Authorization` names, which nothing here has verified
+ *   user      the user that the application's authentication has left on the request
+ *   guest     the session of a visitor who has not logged in
+ *   caller    the credentials, cookies or address that `identifyCaller` finds. A random key needs no such scope.
+ *
+ * A scope can be forged or shared, so it does not by itself release a response. The retry must also match the `proof`, and
+ * where nothing identifies the caller, the `sender`.
  */
 
 import { createHash } from 'node:crypto'
@@ -47,6 +57,7 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
     caller: randomUuid.test(key) ? undefined : caller.scope,
   }
   const scope = Object.entries(scopes).find(([, value]) => value !== undefined) ?? []
+  // `Authorization` is compared anyway, so a request that has no other credential needs no proof.
   const isAllInHeader = scopes.claimed !== undefined && !guest && caller.proof === undefined
   const proof = isAllInHeader ? undefined : JSON.stringify([scope, guest, caller.proof])
   // All users of a site may share the password of `Basic`.

@@ -1,6 +1,14 @@
 /**
  * A store for express-session. That library saves new and existing sessions with the same call, so the store remembers
  * which session objects it has loaded or saved, and only replaces those.
+ *
+ * Each request holds its own copy of the cookie's expiry, which concurrent requests make stale. A stale expiry must neither
+ * shorten nor end the stored session. So the store also remembers the expiry as it was loaded, and compares:
+ *
+ *   unchanged, or extended long ago   `save` writes the data and keeps the stored expiry
+ *   extended just now, or changed     `save` writes both, or deletes the session if that expiry has passed
+ *
+ * `touch` writes only the expiry.
  */
 import type { SessionData, Store } from 'express-session'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
@@ -29,7 +37,9 @@ export type ExpressSessionStore = {
 
 /** A session as the request last loaded or saved it. */
 interface Loaded {
+  /** When the stored entry expires. */
   readonly untilMs: number
+  /** The cookie's `expires`, or `NaN`. */
   readonly expiryMs: number
   readonly maxAgeMs: number
 }
@@ -101,8 +111,10 @@ export function expressSessionStore(
     const untilMs = entries.untilMsOf(session)
     if (!keepsExpiry && untilMs <= nowMs()) return entries.delete(id)
     if (!isStored(id, session)) await entries.create(id, session)
-    else if (!(await (keepsExpiry ? saveData(id, session) : entries.replace(id, session))))
-      return node.observer.event('sessionRefused', { name, reason: 'unknown' })
+    else {
+      const isAlive = await (keepsExpiry ? saveData(id, session) : entries.replace(id, session))
+      if (!isAlive) return node.observer.event('sessionRefused', { name, reason: 'unknown' })
+    }
     if (!keepsExpiry) markLoaded({ id, untilMs, session })
     else if (!isAsLoaded) await touch(id, session)
   }

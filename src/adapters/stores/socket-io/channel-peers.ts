@@ -33,6 +33,7 @@ export function createChannelPeers(
   signal: AbortSignal,
   publish: (message: PeerMessage) => void,
 ): ChannelPeers {
+  /** Each sender's head, which is the number of its last batch, and when that last changed. See `channel-format.ts`. */
   const peers = new Map<string, { readonly head: number; readonly changedAtMs: number }>()
   /** The processes that have not replied, by ping. */
   const pending = new Map<string, Set<string>>()
@@ -42,6 +43,9 @@ export function createChannelPeers(
   let pings = 0
   const isPolling = (): boolean => clock.monotonicMs() - polledAtMs < pollGapMsMax
 
+  /**
+   * A negative head is that of a sender that is stopping. The time is that of the last poll, so an outage here kills no peer.
+   */
   function isAlive(id: string): boolean {
     const peer = peers.get(id)
     return peer !== undefined && peer.head > 0 && polledAtMs - peer.changedAtMs < silentMsMax

@@ -33,9 +33,14 @@ export function startChannelReceiver(
   const wake = notifier(node.runtime.timers)
   /** The last batch that was read of each sender. */
   const cursors = new Map<string, number>()
+  /** The pieces so far of each sender's split message. */
   const fragments = new Map<string, string[]>()
   let unwatch: (() => void) | undefined
 
+  /**
+   * Moves a sender's cursor, and reports the batches that it skips, which have expired. @param readCount 1 if `sequence`
+   * itself was read.
+   */
   function advance(sender: string, sequence: number, readCount: 0 | 1): void {
     const batches = sequence - (cursors.get(sender) ?? sequence) - readCount
     if (batches > 0) {
@@ -63,7 +68,9 @@ export function startChannelReceiver(
     const records = await node.port('records')
     const heads = await readHeads(records, name, ownId)
     onHeads(heads)
+    // A sender that is stopping has a negative head.
     for (const [sender, head] of heads) heads.set(sender, Math.abs(head))
+    // The first poll skips all that was sent before this receiver began.
     if (unwatch === undefined) {
       for (const [sender, head] of heads) cursors.set(sender, head)
       unwatch = records.watch(headSpace(name), () => wake.notify())
@@ -73,6 +80,7 @@ export function startChannelReceiver(
     const reads = [...heads].map(([sender, head]) => readPage(records, sender, head))
     // A retry must not overlap a read that is still running.
     await Promise.allSettled(reads)
+    // Throws the first failure.
     await Promise.all(reads)
     return [...heads].some(([sender, head]) => (cursors.get(sender) ?? 0) < head) ? 0 : pollEveryMs
   }

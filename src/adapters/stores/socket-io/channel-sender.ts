@@ -29,6 +29,7 @@ interface Batch {
   readonly messages: string[]
   readonly fragment?: Fragment
   sizeBytes: number
+  /** It takes no more messages: it is a fragment, or a write of it has begun, and a retry must write the same. */
   isClosed: boolean
 }
 
@@ -42,6 +43,7 @@ function split(message: string): Batch[] {
   const count = Math.ceil(message.length / fragmentLength)
   return Array.from({ length: count }, (_, index) => {
     const text = message.slice(index * fragmentLength, (index + 1) * fragmentLength)
+    // Only for `unsentCount`, where a split message counts until its last fragment is written.
     const messages = index === count - 1 ? [message] : []
     return {
       messages,
@@ -128,6 +130,7 @@ export function createChannelSender(
     async close() {
       isStopping = true
       if (sequence === 1 && flushing === undefined) return
+      // The head is written only after a batch, so an empty one carries the news that this sender is stopping.
       if (batches.at(-1)?.isClosed !== false)
         batches.push({ messages: [], sizeBytes: 0, isClosed: false })
       flushing ??= flush()

@@ -98,7 +98,8 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
       const group = subscribers.get(namespace) ?? new Set()
       subscribers.set(namespace, group.add(subscriber))
       return () => {
-        if (group.delete(subscriber) && group.size === 0) subscribers.delete(namespace)
+        const wasSubscribed = group.delete(subscriber)
+        if (wasSubscribed && group.size === 0) subscribers.delete(namespace)
       }
     },
     publish,
