@@ -4,6 +4,12 @@
  *
  * Only an async context tells the two apart, and before Node 24 it slows down every promise. So calls are marked only once the
  * gate is closing, and it admits every call until the unmarked ones have ended.
+ *
+ * `shutDown` takes the gate through these phases. Each call is counted under the phase in which it began.
+ *
+ *   open      The node runs.
+ *   waiting   `waitForRunning`, then `waitForAwaitedWork`. The gate waits for the calls of `open`, and still admits all calls.
+ *   closing   `close`. New calls are marked. Once those of the earlier phases have ended, only calls within a marked one enter.
  */
 import { ClosedError } from '../core/errors/errors.ts'
 import type { Timers } from '../core/runtime/clock.ts'
@@ -32,24 +38,30 @@ export function createCallGate(timers: Timers): NodeCallGate {
   /** The running calls, by the phase in which they began. */
   const counts = { open: 0, waiting: 0, closing: 0 }
   let phase: keyof typeof counts = 'open'
-  let isOver: (() => boolean) | undefined
-  let admitted: AsyncContext<true> | undefined
+  /** The condition that ends the current wait of the shutdown. */
+  let isWaitOver: (() => boolean) | undefined
+  /** Set within the calls that have entered since `close`. */
+  let marked: AsyncContext<true> | undefined
+  /** How many calls are waiting for a worker, as for the outcome of a saga. */
   let workerWaits = 0
+  /** Such a wait has ended during the shutdown, since `waitForAwaitedWork` last looked. */
   let hasAwaitedWorker = false
-  let isInOvertime = false
+  let isWaitingForWorkers = false
 
-  const takesNoWork = (): boolean => isInOvertime && counts.open === 0
+  /** The workers stay only for the calls that began before the shutdown. New calls could otherwise keep them for ever. */
+  const refusesWorkerWaits = (): boolean => isWaitingForWorkers && counts.open === 0
 
   function endWorkerWait(): void {
     workerWaits -= 1
     hasAwaitedWorker = phase !== 'open'
-    if (isOver?.()) ended.notify()
+    if (isWaitOver?.()) ended.notify()
   }
 
   const leaveFrom = (began: typeof phase) => (): void => {
     counts[began] -= 1
-    if (isOver?.()) ended.notify()
+    if (isWaitOver?.()) ended.notify()
   }
+  // All calls of a phase share this function, so that entering allocates nothing.
   let leave = leaveFrom(phase)
 
   async function runPhase(
@@ -59,7 +71,7 @@ export function createCallGate(timers: Timers): NodeCallGate {
   ): Promise<void> {
     phase = next
     leave = leaveFrom(next)
-    isOver = until
+    isWaitOver = until
     ended.clear()
     if (timeoutMs > 0 && !until()) await ended.wait({ timeoutMs })
   }
@@ -69,34 +81,36 @@ export function createCallGate(timers: Timers): NodeCallGate {
   return {
     running,
     enter(subject) {
-      if (admitted !== undefined && counts.open + counts.waiting === 0 && !admitted.getStore()) {
+      const areAllMarked = counts.open + counts.waiting === 0
+      if (marked !== undefined && areAllMarked && !marked.getStore()) {
         throw new ClosedError(`the node is stopping, so ${subject} takes no new calls`)
       }
       counts[phase] += 1
       return leave
     },
     awaitWorker() {
-      if (takesNoWork()) return undefined
+      if (refusesWorkerWaits()) return undefined
       workerWaits += 1
       return endWorkerWait
     },
-    within: (work) => (admitted === undefined ? work() : admitted.run(true, () => work(), true)),
+    within: (work) => (marked === undefined ? work() : marked.run(true, () => work(), true)),
     waitForRunning: (waitMs) => runPhase('waiting', waitMs, () => counts.open === 0),
     async waitForAwaitedWork(remainingMs) {
       const isDone = (): boolean => running() === 0 || workerWaits + counts.open === 0
-      isInOvertime = true
-      while (remainingMs() > 0 && !isDone() && (workerWaits > 0 || hasAwaitedWorker)) {
+      isWaitingForWorkers = true
+      const needsWorkers = (): boolean => workerWaits > 0 || hasAwaitedWorker
+      while (remainingMs() > 0 && !isDone() && needsWorkers()) {
         hasAwaitedWorker = false
         await runPhase('waiting', Math.min(remainingMs(), workerLingerMs), isDone)
       }
     },
     async close(waitMs) {
-      admitted = asyncContext()
+      marked = asyncContext()
       await runPhase('closing', waitMs, () => running() === 0)
     },
     release() {
-      admitted?.disable()
-      admitted = undefined
+      marked?.disable()
+      marked = undefined
     },
   }
 }

@@ -1,6 +1,12 @@
 /**
  * The registry of a node's parts. A part is an instance of a feature, such as one queue. It is unique by kind and name, and
  * starts and stops with the node.
+ *
+ * The registry only moves forward: created, `start` (later parts start at once), `beginStop` (only new tools can be defined),
+ * and `close` (nothing can).
+ *
+ * Defining a name again returns the existing part if the options are equal, and otherwise throws. A singleton node expects
+ * reloaded code, so it replaces the part instead (`singleton/replacement.ts`), and retries a late start that fails.
  */
 
 import { ClosedError, InvalidArgumentError, LimitExceededError } from '../core/errors/errors.ts'
@@ -73,13 +79,13 @@ export function createPartRegistry(
   const replacements = singleton && createReplacements(singleton)
   const entries = new Map<string, Entry>()
   const unlisten = new WeakMap<Entry, () => void>()
-  let starting = false
-  let stopped = false
+  let hasStarted = false
+  let isStopping = false
   let isClosed = false
 
   function createEntry(kind: string, name: string, options: object, part: Part): Entry {
     async function startPart(): Promise<void> {
-      if (singleton && stopped) return
+      if (singleton && isStopping) return
       const before = beforeStart?.(kind, name)
       if (before === undefined) return part.start?.()
       await before
@@ -92,22 +98,23 @@ export function createPartRegistry(
     return entry
   }
 
+  /** A part that stops by itself frees its name. During a shutdown it stays, so that the node still waits for it. */
   function add(entry: Entry, key: string): void {
     entries.set(key, entry)
     const unregister = (): void => {
-      if (entries.get(key) === entry && !stopped) entries.delete(key)
+      if (entries.get(key) === entry && !isStopping) entries.delete(key)
     }
     const { signal } = entry.part
     signal.addEventListener('abort', unregister, { once: true })
     // A signal may be shared, and outlive the part.
     if (singleton) unlisten.set(entry, () => signal.removeEventListener('abort', unregister))
-    if (starting) startLate(entry, key)
+    if (hasStarted) startLate(entry, key)
   }
 
   function startLate(entry: Entry, key: string): void {
     entry.part.onLateStart?.()
     const first = entry.start()
-    const isWanted = (): boolean => !stopped && (!singleton || entries.get(key) === entry)
+    const isWanted = (): boolean => !isStopping && (!singleton || entries.get(key) === entry)
     async function attempt(failures: number): Promise<void> {
       if (isWanted()) await (failures === 0 ? first : entry.start())
     }
@@ -160,12 +167,15 @@ export function createPartRegistry(
       const existing = entries.get(key)
       if (existing && isReused(key, existing, options))
         return existing.part as ReturnType<typeof create>
-      if (isClosed || (stopped && existing)) throw stoppedError(key)
+      if (isClosed || (isStopping && existing)) throw stoppedError(key)
       if (existing === undefined) requireRoom(kind, key)
+      // `create` may define a dependent part, such as the journal of a cache. Only one that it has defined belongs to this
+      // part.
       const dependentKey = `${ruleOf(kind).dependent} "${name}"`
       const earlierDependent = entries.get(dependentKey)
       const part = create()
-      if (stopped && (part.role ?? 'tool') !== 'tool') {
+      // The role is known only once the part exists.
+      if (isStopping && (part.role ?? 'tool') !== 'tool') {
         part.stop({ drainMs: 0 }).catch((error: unknown) => onStartFailed(key, error))
         throw stoppedError(key)
       }
@@ -185,9 +195,9 @@ export function createPartRegistry(
       const first = [...entries.values()].filter(({ part }) => part.startsFirst)
       if (first.length > 0) {
         await Promise.all(first.map((entry) => entry.start()))
-        if (stopped) return
+        if (isStopping) return
       }
-      starting = true
+      hasStarted = true
       const results = await Promise.allSettled(
         [...entries.values()].map((entry) => replacements?.waitForStart(entry) ?? entry.start()),
       )
@@ -207,7 +217,7 @@ export function createPartRegistry(
     workInFlight: () =>
       [...entries.values()].reduce((sum, { part }) => sum + (part.workInFlight?.() ?? 0), 0),
     beginStop() {
-      stopped = true
+      isStopping = true
     },
     close() {
       isClosed = true

@@ -1,6 +1,15 @@
 /**
  * Opens and closes the ports of a node. A driver opens when its first port is needed, and only once, however many ports it
  * serves.
+ *
+ * `port` takes three steps:
+ *
+ * 1. `resolveDriver` chooses the port's own driver, else `otherwise`, else the default SQLite file. That file is refused if
+ *    there is a sign of other machines, which could not share it.
+ * 2. `open` opens that driver with all the ports that it serves.
+ * 3. `openStore` wraps the store for a move (`moved/stores.ts`) and for encryption.
+ *
+ * A port that is built on records, such as sessions, first passes the check of `placement.ts`.
  */
 
 import { errorMessage } from '../core/errors/describe-error.ts'
@@ -167,14 +176,19 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       store = wrapMovedStore(context, stores.moveMark, name, store)
     }
     if (store !== undefined && isRaw) return store
+    publishEngine(name, driver, Object(store).capabilities)
+    if (store !== undefined) return options.wrap?.(name, store) ?? store
+    throw new CapabilityMissingError(`driver "${driver.name}" offers ${name}, but opened none`)
+  }
+
+  /** The snapshot section appears with the first open port. */
+  function publishEngine(name: NodePort, driver: Driver<never>, ofStore: unknown): void {
     engines[name] = driver.name
-    capabilities[name] = Object(store).capabilities
+    capabilities[name] = ofStore
     disposers ??= [
       context.observer.snapshot('engines', () => engines),
       context.observer.command('engines/capabilities', { access: 'view' }, () => capabilities),
     ]
-    if (store !== undefined) return options.wrap?.(name, store) ?? store
-    throw new CapabilityMissingError(`driver "${driver.name}" offers ${name}, but opened none`)
   }
 
   async function openEngine(name: RecordPort | 'records'): Promise<OpenEngine> {
@@ -248,6 +262,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     async close() {
       closed = true
       for (const dispose of disposers ?? []) dispose()
+      // Claims in flight may hold connections of their own.
       const claiming = claims.close()
       if (claiming) await claiming
       const results = await Promise.allSettled(

@@ -1,5 +1,13 @@
 /**
  * The order of a node's graceful shutdown: whatever running code may still need stops after that code has ended.
+ *
+ * 1. Sources stop, so that no new work arrives.
+ * 2. The running calls end. They may still wait for workers.
+ * 3. Workers stop.
+ * 4. The call gate closes, and the tools stop, which calls and workers have used until now.
+ * 5. Background tasks end, then the drivers close, and last the runtime, whose timers they need.
+ *
+ * All steps share one deadline, `drainMs` after the start.
  */
 import { errorFields } from '../core/errors/describe-error.ts'
 import { DeadlineExceededError } from '../core/errors/errors.ts'
@@ -87,6 +95,7 @@ export async function shutDown(
     if (hasDeadline) await awaitStep(key, stopped, cleanup.partsMs)
     else {
       await stopped
+      // The part's own `drainMs` may be longer than the node's default. The later steps then count their extra time from now.
       endMs = Math.max(endMs, clock.monotonicMs())
     }
   }
@@ -105,6 +114,7 @@ export async function shutDown(
   await callGate.close(remainingMs() * callShares.tools)
   parts.close()
   const tools = stopParts('tool')
+  // Each tool has begun to stop, and refuses its own calls from now on.
   callGate.release()
   await tools
   parts.clear()

@@ -1,6 +1,9 @@
 /**
  * Wraps the stores of a namespace that `holdfast move` has marked. A port that was moved away throws. A port that was moved
  * here continues the source's versions, fencing tokens and deduplication ids.
+ *
+ * A new engine counts versions, tokens and incarnations from the start again. So the mark has an offset, which the wrappers
+ * add to every number that leaves the store, and subtract from every number that enters it.
  */
 
 import type { DriverContext, NodePort, NodeStores } from '../../core/ports/driver.ts'
@@ -46,6 +49,7 @@ export function wrapMovedStore<Name extends NodePort>(
   return result as NodeStores[Name]
 }
 
+/** Until `untilMs`, an addition that the source had applied gets its earlier result, and is not applied again. */
 function withAdditions(
   { runtime, namespace }: DriverContext,
   inner: RecordStore,
@@ -78,6 +82,7 @@ function offsetRecords(inner: RecordStore, offset: bigint): RecordStore {
     },
     async put(write) {
       const { expected } = write
+      // Such a version was read from the source, so no record here has it.
       if (typeof expected === 'bigint' && expected <= offset) return undefined
       const version = await inner.put(
         typeof expected === 'bigint' ? { ...write, expected: expected - offset } : write,

@@ -2,6 +2,9 @@
  * Keeps namespaces apart where their stored names can collide. Stored names cannot change, so the first namespace that uses an
  * ambiguous name owns it, and any other is refused. Owners are stored beside the data, in the namespace that is the common
  * prefix: `shop` for `shop:eu`. An unambiguous name costs no I/O.
+ *
+ * An ambiguous name is one joined text that can be split into a namespace and a name in several places. Its owner is therefore
+ * stored as a split: the length of the owning namespace.
  */
 import { errorFields, errorMessage } from '../../core/errors/describe-error.ts'
 import {
@@ -43,11 +46,18 @@ const claimedByFeature: readonly string[] = ['queue', 'topic', 'participant']
 
 export function createNameClaims(context: DriverContext, options: NameClaimsOptions): NameClaims {
   const { runtime, namespace, observer } = context
+  /** The namespace up to its first separator. All namespaces whose names can collide share it. */
   const root = namespace.replace(/(?<=.)[:/].*/s, '')
+  /**
+   * The claim of each name, pending or settled. One that could not reach the store is removed, so that the next use tries
+   * again.
+   */
   const claims = new Map<string, Promise<void>>()
+  /** The names that another namespace owns, for `assert`, which cannot wait. */
   const refusals = new Map<string, Error>()
   /** An owner never changes, so it can be cached. */
   const knownOwners = new Map<string, number>()
+  /** Stores that are open in the root namespace, for as long as a lookup uses them. */
   const borrowed = new Map<Driver<never>, { readonly stores: Promise<OpenStores>; users: number }>()
   let isClosed = false
 
@@ -67,7 +77,9 @@ export function createNameClaims(context: DriverContext, options: NameClaimsOpti
   ): Promise<Result> {
     if (isClosed) throw new ClosedError('the node was stopped')
     const port = Object.hasOwn(driver.offers, 'records') ? 'records' : 'database'
-    if (driver === options.driverOf(port) && (root === namespace || port === 'database'))
+    // Records are kept apart by namespace, and a table in the user's database is not.
+    const seesRootNamespace = root === namespace || port === 'database'
+    if (driver === options.driverOf(port) && seesRootNamespace)
       return work(await options.open(driver))
     const shared = borrowed.get(driver) ?? {
       stores: driver.open({
@@ -84,7 +96,10 @@ export function createNameClaims(context: DriverContext, options: NameClaimsOpti
       return await work(await shared.stores)
     } finally {
       shared.users -= 1
-      if (shared.users === 0 && borrowed.delete(driver)) await (await shared.stores).close()
+      if (shared.users === 0) {
+        borrowed.delete(driver)
+        await (await shared.stores).close()
+      }
     }
   }
 
@@ -97,8 +112,9 @@ export function createNameClaims(context: DriverContext, options: NameClaimsOpti
       const split =
         knownOwners.get(`${method} ${key}`) ??
         (await withStores(driver, async ({ records, database }) => {
-          const table = database?.dialect === 'sqlite' ? ownersInTable(database) : undefined
-          return (records ? ownersInRecords(records) : table)?.[method](joined, namespace.length)
+          if (records) return ownersInRecords(records)[method](joined, namespace.length)
+          if (database?.dialect !== 'sqlite') return undefined
+          return ownersInTable(database)[method](joined, namespace.length)
         }))
       if (split) knownOwners.set(`${method} ${key}`, split)
       return split && split !== namespace.length ? joined.text.slice(0, split) : undefined

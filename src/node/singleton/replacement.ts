@@ -1,6 +1,17 @@
 /**
  * How a singleton node replaces a part. Other bundles still hold the handles of the earlier definition and may have calls in
  * flight, so the earlier part passes new calls on, and stops only when it is idle.
+ *
+ * All definitions of one kind and name share a `Slot`. `forwardCalls` makes the methods of each handle call the definition
+ * that is `serving` there, and counts the calls in flight. When a new definition is added, the `Rule` of its kind decides what
+ * `replace` does with the earlier one:
+ *
+ *   staysOpen            It is not stopped before the node is, and may be collected.
+ *   starts: 'first'      It serves until the new one has started, and is then retired.
+ *   starts: 'beside'     It is retired at once, and so is a tool. The new one does not wait.
+ *   otherwise            It is retired at once, and the new one starts when it has stopped.
+ *
+ * To retire a definition is to let it take no more work, wait for its calls, and stop it.
  */
 
 import type { Part } from '../../core/ports/node.ts'
@@ -60,6 +71,7 @@ export const ruleOf = (kind: string): Rule =>
 /** What all definitions of one kind and name share. */
 interface Slot {
   readonly key: string
+  /** The definition that gets the calls of all handles. */
   serving: Tracked | undefined
   /** Those that serve until a successor has started. */
   readonly outgoing: Tracked[]
@@ -67,6 +79,7 @@ interface Slot {
   vacated?: Promise<void> | undefined
 }
 
+/** One definition. */
 interface Tracked {
   readonly entry: Entry
   readonly slot: Slot
@@ -74,8 +87,10 @@ interface Tracked {
   readonly members: Map<PropertyKey, Method>
   readonly handle: object
   readonly dependent: Entry | undefined
+  /** The forwarded calls that are in flight here. */
   calls: number
   onIdle?: () => void
+  /** Set when its retirement begins. Resolves when it has stopped. */
   retired?: Promise<void>
 }
 
@@ -101,7 +116,9 @@ const drainWaitMs = 1_000
 
 export function createReplacements({ timers, onStopFailed }: ReplacementContext): Replacements {
   const byPart = new WeakMap<object, Tracked>()
+  /** Replaced definitions that will stop, and have not yet. */
   const draining = new Set<Tracked>()
+  /** Replaced definitions that stay open. */
   const open = new Set<WeakRef<Tracked>>()
   const trackedOf = ({ part }: Entry): Tracked => byPart.get(part) as Tracked
 
@@ -127,16 +144,20 @@ export function createReplacements({ timers, onStopFailed }: ReplacementContext)
     if (staysOpen) {
       for (const reference of open) if (reference.deref() === undefined) open.delete(reference)
       open.add(new WeakRef(earlier))
-    } else if (starts === 'first') {
+      return
+    }
+    if (starts === 'first') {
       draining.add(earlier)
       slot.outgoing.push(earlier)
-    } else if (starts === 'beside' || (entry.part.role ?? 'tool') === 'tool') void retire(earlier)
-    else {
-      const vacated = Promise.all([slot.vacated, retire(earlier)]).then(() => {
-        if (slot.vacated === vacated) slot.vacated = undefined
-      })
-      slot.vacated = vacated
+      return
     }
+    const retired = retire(earlier)
+    const isTool = (entry.part.role ?? 'tool') === 'tool'
+    if (starts === 'beside' || isTool) return
+    const vacated = Promise.all([slot.vacated, retired]).then(() => {
+      if (slot.vacated === vacated) slot.vacated = undefined
+    })
+    slot.vacated = vacated
   }
 
   return {
@@ -152,7 +173,9 @@ export function createReplacements({ timers, onStopFailed }: ReplacementContext)
       // The handles of a workflow reach only its client, which must keep the part from being collected.
       if (entry.kind === 'workflow') byPart.set(Reflect.get(part, 'client'), tracked)
       if (!rule.keepsCalls && !rule.isFixed) forwardCalls(tracked)
-      if (rule.starts !== 'first' || !slot.serving?.entry.start.attempt) slot.serving = tracked
+      const servesAfterStart =
+        rule.starts === 'first' && slot.serving?.entry.start.attempt !== undefined
+      if (!servesAfterStart) slot.serving = tracked
       if (previous) replace(previous)
     },
     async start(entry, start) {
