@@ -14,7 +14,7 @@ export const deploys = [
     'founders-not-asked',
     'raftTwoWiped',
     `${host}/bootstrap`,
-    'silent.length === 0 || isEnough',
+    'mayStartWithoutAll && hasWaited && hasMajority',
     'true',
     'two members with empty folders begin a second group',
   ),

@@ -47,8 +47,8 @@ export const keyspaces = [
   mutant(
     'wiped-member-votes',
     'exchange',
-    'if (delta.header.isReady) exchange.vouched',
-    'exchange.vouched',
+    'if (delta.header.isReady) exchange.answeredReady',
+    'exchange.answeredReady',
     'an empty member counts towards a majority',
   ),
   mutant(

@@ -3,6 +3,10 @@
  * marker and sends markers on at once. What then arrives on a channel before that channel's marker was in flight.
  *
  * A member that restarts has lost its channels: no cut completes until one is restored.
+ *
+ * Each member sends its recording to the initiator as a report, and all reports together are the cut. A restore gives each
+ * member its part of a cut under a new epoch. The member then starts with new channels, and ignores segments of other epochs.
+ * Of two concurrent restores the higher epoch wins, and the loser tries again above it.
  */
 
 import { CorruptDataError } from '../../errors/errors.ts'
@@ -59,10 +63,13 @@ const restoreRetryMs = 500
 export class SnapshotMachine implements Machine<SnapshotMessage, SnapshotEvent> {
   readonly #options: SnapshotMachineOptions
   readonly #channels = new Map<string, FifoChannel<Item>>()
+  /** By the number and initiator of the snapshot. */
   readonly #recordings = new Map<string, Recording>()
   /** By initiator. Channels are FIFO, so its snapshots are first seen in the order of their numbers. */
   readonly #lastSeen = new Map<string, number>()
+  /** For this member's own snapshots, by number: the reports that have arrived. */
   readonly #collecting = new Map<number, Map<string, Report>>()
+  /** The members whose channel is unusable until a restore, because one end has restarted. */
   readonly #broken = new Set<string>()
   #restoring: PendingRestore | undefined
   #epoch: Epoch = [0, '']

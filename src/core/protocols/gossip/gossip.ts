@@ -163,6 +163,7 @@ export class Gossip<State extends Replica = Replica>
     this.post(to, 'digest', isCaller, { entries, compare: [], want: [], availableBytes: 0 })
   }
 
+  /** Answers a digest or a repair that differs from this replica, one level further down the tree. */
   private sendRepair(to: string, message: GossipMessage): void {
     const isCaller = !message.fromCaller
     const availableBytes = this.sendsEntries(isCaller) ? repairBytesMax : 0
@@ -181,6 +182,7 @@ export class Gossip<State extends Replica = Replica>
     this.post(to, 'repair', isCaller, repair)
   }
 
+  /** Handles one subtree: sends it if the peer has none, exchanges it if it is small, and otherwise descends. */
   private compare(repair: Repair, path: Path, theirHash: number): void {
     const node = this.replica.tree.at(path)
     if ((node?.hash ?? 0) === theirHash) return

@@ -85,10 +85,8 @@ export function lookUp(
     // This member does not count, so that one that joins or leaves finds `bucketSize` others.
     for (let index = 0, others = 0; index < candidates.length && others < bucketSize; ) {
       const candidate = candidates[index] as Candidate
-      if (
-        !candidate.isQueried &&
-        (state.silentUntilMs.has(candidate.address) || requests === requestsMax)
-      ) {
+      const cannotAsk = state.silentUntilMs.has(candidate.address) || requests === requestsMax
+      if (!candidate.isQueried && cannotAsk) {
         discard(candidate)
         continue
       }

@@ -118,6 +118,10 @@ export function beginRepairs(state: State): void {
   }
 }
 
+/**
+ * Gives the value to those of the closest members that lack it. If this member is no longer among them, its copy is surplus,
+ * and a later repair drops it.
+ */
 function repair(state: State, key: string, stored: StoredValue): void {
   const { value, version, surplusSinceMs } = stored
   const { probeEveryMs } = state.settings

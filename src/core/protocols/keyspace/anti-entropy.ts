@@ -72,7 +72,8 @@ export function antiEntropy(context: Context): AntiEntropy {
         )
         .map(({ peer }) => peer),
     recoveryPages: () => exchanges.reduce((sum, { firstPages }) => sum + firstPages, 0),
-    mergedSince: (mark) => exchanges.reduce((sum, { vouched }) => sum + Number(vouched > mark), 1),
+    mergedSince: (mark) =>
+      exchanges.reduce((sum, { answeredReady }) => sum + Number(answeredReady > mark), 1),
     holders: (position) =>
       exchanges.reduce((sum, { held }) => sum + Number(covers(held, position)), 1),
     stable: () => exchanges.reduce((all, { held }) => meet(all, held), replica.header().vector),

@@ -1,6 +1,9 @@
 /**
  * The client side of a keyspace: it picks a member, turns to the next when that one is silent, and keeps the session's
  * position (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994).
+ *
+ * A write has two steps, so that trying several members cannot apply it twice. The caller asks members until one makes an
+ * offer, and then commits that offer alone. From then on it stays with that member, and a timeout means `unknown`.
  */
 import { type Context, leaderOf } from './context.ts'
 import type { CallResult, Reply, Request } from './types.ts'
@@ -19,12 +22,14 @@ interface Call {
   readonly id: number
   readonly call: string
   readonly request: Request
+  /** The position that the answering replica must have reached. */
   readonly needs: Vector
   readonly endMs: number
+  /** The number of the member that is being asked, and of those that have not answered. */
   target: number
   silent: readonly number[]
   sentMs: number
-  turnMs: number
+  switchAtMs: number
   /** The offer that was committed. From then on the write may have happened. */
   offer: string | undefined
 }
@@ -42,8 +47,10 @@ export function createCaller(
   const { members, incarnation, timeoutMs, retryMs, quorum, keepsSiblings } = settings
   const zero = zeroVector(members.length)
   const calls = new Map<string, Call>()
+  /** For `session`: what this process has seen of each key. A key without an entry has the position `folded`. */
   const byKey = new Map<string, Vector>()
   let folded = zero
+  /** All that this process has seen, of any key. */
   let position = zero
   /** The member that answered last. Incarnations are random, so callers begin at different members. */
   let preferred = incarnation.charCodeAt(incarnation.length - 1) % members.length
@@ -73,7 +80,7 @@ export function createCaller(
   function switchTarget(pending: Call, target: number): void {
     pending.target = target
     pending.silent = pending.silent.filter((other) => other !== target)
-    pending.turnMs = context.nowMs + timeoutMs / Math.max(4, members.length)
+    pending.switchAtMs = context.nowMs + timeoutMs / Math.max(4, members.length)
     send(pending)
   }
 
@@ -106,7 +113,7 @@ export function createCaller(
         target: 0,
         silent: [],
         sentMs: 0,
-        turnMs: 0,
+        switchAtMs: 0,
         offer: undefined,
       }
       calls.set(pending.call, pending)
@@ -123,13 +130,16 @@ export function createCaller(
       if (pending === undefined || sender < 0) return
       if (reply.type === 'answer') {
         preferred = sender
-        finish(pending, reply.answer)
-      } else if (pending.offer !== undefined) return
-      else if (reply.type === 'offer') {
+        return finish(pending, reply.answer)
+      }
+      // Only the first offer is committed, and no redirect moves the call after that.
+      if (pending.offer !== undefined) return
+      if (reply.type === 'offer') {
         pending.offer = reply.offer
         switchTarget(pending, sender)
       } else if (sender === pending.target) switchTarget(pending, reply.leader)
     },
+
     tick() {
       const { nowMs } = context
       if (nowMs < dueMs) return
@@ -140,7 +150,7 @@ export function createCaller(
       for (const pending of calls.values()) {
         const waitMs = pending.offer === undefined && pending.request.value ? resendMs : retryMs
         if (nowMs >= pending.endMs) abandon(pending)
-        else if (pending.offer === undefined && nowMs >= pending.turnMs) {
+        else if (pending.offer === undefined && nowMs >= pending.switchAtMs) {
           pending.silent = [...pending.silent, pending.target]
           switchTarget(pending, (pending.target + 1) % members.length)
         } else if (nowMs >= pending.sentMs + waitMs) send(pending)

@@ -4,12 +4,23 @@
  *
  * With majorities this is the atomic register of Attiya, Bar-Noy and Dolev (1995). `serial` calls add a term as in
  * Multi-Paxos: the first majority learns the term, and the second must know no later one.
+ *
+ * A call is a `Task`, which `advance` moves through these stages whenever the replica or its peers have changed:
+ *
+ *   waiting      until the replica has what the caller has already seen
+ *   merging      until `quorums.before` replicas have been merged in rounds that began after the call
+ *   offered      only for a write: until the caller commits this offer, and not that of another member
+ *   confirming   it has been executed here, and waits until `quorums.after` replicas have the result
+ *
+ * A `mark` is a round number of the anti-entropy, which separates the rounds that count from earlier ones.
  */
 import type { AntiEntropy } from './anti-entropy.ts'
 import { type Context, leaderOf } from './context.ts'
 import { createOperations } from './operations.ts'
 import type { CallMessage, CallResult, Commit, KeyspaceSettings } from './types.ts'
 import { covers } from './vector.ts'
+
+const isWrite = ({ request }: CallMessage): boolean => request.value !== undefined
 
 export interface Coordinator {
   receive(from: string, message: CallMessage | Commit): void
@@ -69,8 +80,9 @@ export function createCoordinator(context: Context, peers: AntiEntropy): Coordin
   /** The last term of this member that a majority has learned. */
   let ledTerm = -1
   const isLeader = (): boolean => ledTerm === replica.header().term
-  const mayLead = ({ ask: request, hasClaimed }: Task): boolean =>
-    leaderOf(context) === member || (!hasClaimed && request.silent.includes(leaderOf(context)))
+  /** Another member takes over only from a leader that the caller has found silent. */
+  const mayLead = ({ ask, hasClaimed }: Task): boolean =>
+    leaderOf(context) === member || (!hasClaimed && ask.silent.includes(leaderOf(context)))
 
   function finish({ from, ask: { call } }: Task, reply: CallResult): void {
     tasks.delete(call)
@@ -82,25 +94,32 @@ export function createCoordinator(context: Context, peers: AntiEntropy): Coordin
     context.send(from, { type: 'redirect', call, leader: leaderOf(context) })
   }
 
+  /** A read has no effect, so the caller can simply repeat it at the leader. */
   function abandon(task: Task, status: 'unavailable' | 'unknown'): void {
-    if (task.ask.request.value === undefined) redirect(task)
-    else finish(task, { status, values: [], position: task.ask.needs })
+    if (isWrite(task.ask)) finish(task, { status, values: [], position: task.ask.needs })
+    else redirect(task)
   }
 
   function begin(task: Task): void {
     task.term = replica.header().term
-    if (task.isSerial && !mayLead(task)) redirect(task)
-    else if (task.isSerial && isLeader() && task.ask.request.value === undefined) execute(task)
-    else {
-      task.stage = { name: 'merging', mark: task.quorums.before > 1 ? peers.begin() : 0 }
-      advance(task)
+    if (task.isSerial && !mayLead(task)) {
+      redirect(task)
+      return
     }
+    // An established leader reads at once. The round that confirms the read shows that it still leads.
+    if (task.isSerial && isLeader() && !isWrite(task.ask)) {
+      execute(task)
+      return
+    }
+    task.stage = { name: 'merging', mark: task.quorums.before > 1 ? peers.begin() : 0 }
+    advance(task)
   }
 
   /** Only after a majority has answered, so a member that is cut off deposes no other when it returns. */
   function claimLeadership(task: Task): void {
     const leader = leaderOf(context)
     if (leader !== member && mayLead(task)) {
+      // The term that this member leads in the next cycle of terms.
       replica.raiseTerm(replica.header().term - leader + settings.members.length + member)
       task.hasClaimed = true
     }
@@ -108,11 +127,12 @@ export function createCoordinator(context: Context, peers: AntiEntropy): Coordin
   }
 
   function onMerged(task: Task): void {
-    if (task.isSerial && leaderOf(context) === member && task.term === replica.header().term)
-      ledTerm = task.term
+    // The majority that has answered has learned the term in which the task began.
+    const isOwnTerm = leaderOf(context) === member && task.term === replica.header().term
+    if (task.isSerial && isOwnTerm) ledTerm = task.term
     if (task.isSerial && !isLeader()) claimLeadership(task)
-    else if (task.ask.request.value === undefined) execute(task)
-    else offer(task, context.unique())
+    else if (isWrite(task.ask)) offer(task, context.unique())
+    else execute(task)
   }
 
   function offer(task: Task, offer: string): void {
@@ -121,12 +141,11 @@ export function createCoordinator(context: Context, peers: AntiEntropy): Coordin
   }
 
   function execute(task: Task): void {
-    const { request } = task.ask
     const reply = operations.execute(task.ask)
+    // A read writes its result back unless a quorum has it already. Otherwise a later read could miss it.
     const needsRound =
-      task.isSerial ||
-      request.value !== undefined ||
-      peers.holders(reply.position) < task.quorums.after
+      task.isSerial || isWrite(task.ask) || peers.holders(reply.position) < task.quorums.after
+
     task.term = replica.header().term
     task.stage = { name: 'confirming', mark: needsRound ? peers.begin() : 0, answer: reply }
     advance(task)
@@ -138,18 +157,25 @@ export function createCoordinator(context: Context, peers: AntiEntropy): Coordin
     if (!isReady || stage.name === 'offered') return
     if (stage.name === 'waiting') {
       if (covers(vector, task.ask.needs)) begin(task)
-    } else if (stage.name === 'merging') {
-      if (peers.mergedSince(stage.mark) >= quorums.before) onMerged(task)
-    } else if (isSerial && term !== task.term) {
-      abandon(task, stage.answer.status === 'ok' ? 'unknown' : 'unavailable')
-    } else if (peers.holders(stage.answer.position) >= quorums.after) {
-      if (!isSerial || peers.mergedSince(stage.mark) >= quorums.after) finish(task, stage.answer)
+      return
     }
+    if (stage.name === 'merging') {
+      if (peers.mergedSince(stage.mark) >= quorums.before) onMerged(task)
+      return
+    }
+    // This leader was deposed. What it has written may still spread, so a write that succeeded here is unknown.
+    if (isSerial && term !== task.term) {
+      abandon(task, stage.answer.status === 'ok' ? 'unknown' : 'unavailable')
+      return
+    }
+    if (peers.holders(stage.answer.position) < quorums.after) return
+    const isTermConfirmed = !isSerial || peers.mergedSince(stage.mark) >= quorums.after
+    if (isTermConfirmed) finish(task, stage.answer)
   }
 
   function admit(from: string, request: CallMessage): void {
     if (member < 0 || tasks.size >= tasksMax) return
-    if (request.request.value !== undefined && !context.takesWrites()) return
+    if (isWrite(request) && !context.takesWrites()) return
     const task: Task = {
       from,
       ask: request,
@@ -170,14 +196,17 @@ export function createCoordinator(context: Context, peers: AntiEntropy): Coordin
       const task = tasks.get(message.call)
       if (message.type === 'ask') {
         if (task === undefined) admit(from, message)
+        // The caller repeats its call, so the offer may have been lost.
         else if (task.stage.name === 'offered') offer(task, task.stage.offer)
-      } else if (task?.stage.name === 'offered' && task.stage.offer === message.offer) {
-        if (replica.header().isReady && (!task.isSerial || isLeader())) execute(task)
-        else abandon(task, 'unavailable')
+        return
       }
+      if (task?.stage.name !== 'offered' || task.stage.offer !== message.offer) return
+      const mayWrite = replica.header().isReady && (!task.isSerial || isLeader())
+      if (mayWrite) execute(task)
+      else abandon(task, 'unavailable')
     },
-    hasWrites: () =>
-      [...tasks.values()].some(({ ask: request }) => request.request.value !== undefined),
+    hasWrites: () => [...tasks.values()].some(({ ask }) => isWrite(ask)),
+
     advanceAll() {
       for (const task of tasks.values()) advance(task)
     },

@@ -1,6 +1,15 @@
 /**
  * Push-pull anti-entropy with one other member. One round is out at a time and carries all that has changed since the
  * last. A large delta comes in pages, and is merged only when it is complete.
+ *
+ * Each side is both the client and the server of rounds:
+ *
+ *   client   `drive` sends `sync` with this replica's vector, and pushes a small delta with it. `onPage` collects the pages of
+ *            the reply, and `complete` merges them.
+ *   server   `serve` merges what was pushed, and replies with one page of what the client lacks.
+ *
+ * Data counts only if it echoes the receiver's current token, which changes when the peer restarts. So nothing from an earlier
+ * incarnation of the peer is merged after its successor has been heard.
  */
 import type { Context } from './context.ts'
 import type { Delta, Entry, Header, Sync, SyncReply } from './types.ts'
@@ -11,9 +20,10 @@ export interface Exchange {
   readonly peer: string
   /** The peer has this on its disk, and this replica covers it. */
   held: Vector
-  /** The last round that the peer has answered, and the last that it has answered with a ready copy. */
+  /** The last round that the peer has answered. Recovery waits for this. */
   answered: number
-  vouched: number
+  /** The last round that it has answered from a ready replica. Only such a round counts towards a quorum. */
+  answeredReady: number
   /** What the peer last said that it has, while it is filling an empty copy. */
   filling: Vector | undefined
   /** Pages taken in before the peer had answered a whole round. */
@@ -32,12 +42,14 @@ export interface Rounds {
   rolledBack(): void
 }
 
+/** A round that this side has begun, with the pages that have arrived. They all belong to `transfer`. */
 interface Round {
   readonly round: number
   transfer: string
   pages: (readonly Entry[])[]
 }
 
+/** The reply that this side is serving. It is kept, so that all its pages come from one state. */
 interface Transfer extends Round {
   readonly echo: string
   readonly delta: Delta
@@ -52,6 +64,7 @@ export function createExchange(context: Context, peer: string, rounds: Rounds): 
   let token = context.unique()
   let peerToken: string | undefined
   let peerIncarnation: string | undefined
+  /** The last delta had a base that this replica lacks, so the next round asks for all keys. */
   let wantsAll = false
   let currentRound: Round | undefined
   let served: Transfer | undefined
@@ -71,10 +84,13 @@ export function createExchange(context: Context, peer: string, rounds: Rounds): 
     return { echo: peerToken, delta }
   }
 
+  /** Detects that this member has started from an old copy of its disk. */
   function detectRollback({ vector, collected }: Header): void {
     const local = replica.header().vector
-    if ((vector[member] ?? 0) > (local[member] ?? 0) || !covers(local, collected))
-      rounds.rolledBack()
+    const hasLostOwnWrites = (vector[member] ?? 0) > (local[member] ?? 0)
+    // The peer collects a tombstone only after every member has confirmed it.
+    const hasLostTombstones = !covers(local, collected)
+    if (hasLostOwnWrites || hasLostTombstones) rounds.rolledBack()
   }
 
   function merge(delta: Delta): boolean {
@@ -140,7 +156,7 @@ export function createExchange(context: Context, peer: string, rounds: Rounds): 
       return
     }
     exchange.answered = round
-    if (delta.header.isReady) exchange.vouched = round
+    if (delta.header.isReady) exchange.answeredReady = round
     if (delta.header.isReady) exchange.filling = undefined
     const isInSync = delta.header.isReady && covers(exchange.held, replica.header().vector)
     exchange.dueMs = context.nowMs + (isInSync ? everyMs : retryMs)
@@ -150,7 +166,7 @@ export function createExchange(context: Context, peer: string, rounds: Rounds): 
     peer,
     held: zero,
     answered: 0,
-    vouched: 0,
+    answeredReady: 0,
     filling: undefined,
     firstPages: 0,
     wanted: 0,

@@ -1,6 +1,10 @@
 /**
  * The state machine of one process in a replicated keyspace. It connects caller, coordinator and anti-entropy, and holds
  * back each message until the disk has what the message tells.
+ *
+ * One write to the disk is out at a time. A message that depends on the replica waits in `writing.held` if that write covers
+ * the replica's state, and in `heldForNext` if the replica has changed since. Every input ends with `settle`, which starts the
+ * next write.
  */
 import type { Outgoing } from '../machine.ts'
 import { antiEntropy } from './anti-entropy.ts'
@@ -42,9 +46,11 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
     member,
     settings.stored ?? { header: emptyHeader(members.length, false), entries: [] },
   )
+  /** Messages to this process. `settle` delivers them, so that no handler runs inside another. */
   const toSelf: KeyspaceMessage[] = []
   let send: Messages = []
   let events: KeyspaceEvent[] = []
+  /** The vector of the last write that has completed. */
   let durable = replica.header().vector
   let writing: PendingWrite | undefined
   let heldForNext: Messages = []
@@ -61,7 +67,11 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
     nowMs: 0,
     wallMs: settings.wallMs ?? (() => context.nowMs),
     unique: () => `${incarnation}.${++uniques}`,
-    takesWrites: () => !isLeaving && context.nowMs < (writing?.sinceMs ?? Infinity) + timeoutMs / 2,
+    takesWrites() {
+      const isDiskStalled =
+        writing !== undefined && context.nowMs >= writing.sinceMs + timeoutMs / 2
+      return !isLeaving && !isDiskStalled
+    },
     send: (to, message) => void (to === self ? toSelf.push(message) : send.push({ to, message })),
     sendDurable(to, message, position) {
       const held = replica.isDirty() ? heldForNext : writing?.held
@@ -84,6 +94,7 @@ export function keyspaceMachine(settings: KeyspaceSettings): KeyspaceMachine {
     else caller.receive(from, message)
   }
 
+  /** Delivers local messages, starts the rounds that are due, and asks the host to store what has changed. */
   function settle(): void {
     for (let next = toSelf.shift(); next !== undefined; next = toSelf.shift()) dispatch(self, next)
     peers.drive()

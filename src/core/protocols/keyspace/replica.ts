@@ -1,6 +1,10 @@
 /**
  * One replica of a keyspace, a delta-state CRDT. It changes only by its own writes and by whole deltas, so it never has
  * an effect without its cause, whichever keys the two have.
+ *
+ * Each write has a dot: its member and a time that is above all times that the member has seen. The header's vector has the
+ * latest time of each member. A version that the vector covers and that is not in `entries` has therefore been overwritten,
+ * which is how a merge tells an old version from a concurrent one.
  */
 import type { Delta, Entry, Header, Stored, Version } from './types.ts'
 import { covers, type Dot, includes, join, type Vector, withDot, zeroVector } from './vector.ts'
@@ -43,12 +47,15 @@ export function emptyHeader(count: number, isReady: boolean): Header {
 export function createReplica(member: number, stored: Stored): Replica {
   const entries = new Map<string, readonly Version[]>()
   const tombstones = new Set<string>()
+  /** The keys that have changed since `takeDirty`. */
   const dirty = new Set<string>()
   let { header } = stored
+  /** The header at the last `takeDirty`. Headers are immutable, so a change shows in their identity. */
   let cleanHeader = header
   let size = 0
   const get = (key: string): readonly Version[] => entries.get(key) ?? none
   const index = changeIndex(header.vector.length, (change) => hasDot(get(change.key), change))
+  /** A hybrid logical clock, in microseconds. */
   const nextTime = (wallMs: number): number =>
     Math.max(Math.floor(wallMs * 1_000), Math.max(...header.vector) + 1)
 
@@ -58,6 +65,7 @@ export function createReplica(member: number, stored: Stored): Replica {
     return result
   }
 
+  /** Every change of an entry goes through here, which keeps `size`, `dirty` and `tombstones` right. */
   function put(key: string, versions: readonly Version[]): void {
     const before = get(key)
     if (versions === before) return

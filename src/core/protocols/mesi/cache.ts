@@ -37,6 +37,7 @@ type Operation<Value> =
 interface Line<Value> {
   state: LineState
   value: Value | undefined
+  /** The number of the grant by which this cache has the line. Recalls and releases name it, so late ones are ignored. */
   sequence: number
   /** `recall` has overtaken the grant, and waits for it. */
   asked: { readonly request: number; readonly wants: 'S' | 'M'; recall?: Recall } | undefined
@@ -47,11 +48,13 @@ interface Line<Value> {
 
 export interface MesiCacheState<Value> {
   session: { readonly id: string; readonly directory: string } | undefined
+  /** Part of the nonce of each renewal. Raising it makes this cache refuse the leases that are still on their way. */
   generation: number
   leasedUntilMs: number
   clockOffsetMs: number
   renewAtMs: number
   retryAtMs: number
+  /** The number of the last request for a line. */
   requests: number
   readonly lines: Map<string, Line<Value>>
   /** The keys of the lines in a transient state. */
@@ -237,6 +240,7 @@ export class MesiCache<Value> implements Machine<MesiMessage<Value>, CacheEvent<
 
   private onLease(nowMs: number, from: string, lease: Lease): void {
     const { state } = this
+    // The lease counts from when this cache asked for it, so it ends here before it ends at the directory.
     const untilMs = lease.sentAtMs + lease.forMs * (1 - driftShare)
     // A damaged time would keep the renewal due for ever.
     if (!Number.isFinite(untilMs)) return

@@ -21,6 +21,7 @@ export interface MesiDirectoryOptions {
 }
 
 interface Holder {
+  /** The cache's number for the request that was granted, and the directory's number for the grant. */
   readonly request: number
   readonly sequence: number
   /** E stands for M, too: an owner does not say that it writes. */
@@ -202,6 +203,7 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
       isUsed: true,
     }
     const holder = line.holders.get(session)
+    // The request was repeated, so its grant may have been lost. An older request is ignored.
     if (holder?.request === request) this.sendGrant(session, key, holder, line.value)
     if (holder && holder.request >= request) return
     const isOwn = (queued: Acquire | 'evict'): queued is Acquire =>

@@ -230,7 +230,8 @@ export function deadlineMs({
 export function status(state: PaxosState): PaxosStatus {
   const { durable, lead, leader, options } = state
   const { promised, commit, firstSlot, entries, configurations } = durable
-  const role = lead === undefined ? 'follower' : lead.hasWon ? 'leader' : 'preparing'
+  const leadingRole = lead?.hasWon ? 'leader' : 'preparing'
+  const role = lead === undefined ? 'follower' : leadingRole
   return {
     id: options.id,
     role: durable.admitted ? role : 'waiting',

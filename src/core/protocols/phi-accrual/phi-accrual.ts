@@ -66,6 +66,7 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
   private own: MemberView
   private seedAddresses: readonly string[] = []
   private sequence = 0
+  /** It checks its peers four times in each period, and every fourth check sends a heartbeat. */
   private checks = 0
   private dueMs: number
   /** Heartbeats that have waited during a local pause arrive in a burst. Until this time they are no samples. */
@@ -103,13 +104,19 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     if (!isHeartbeat(message)) throw new InvalidArgumentError('expected a heartbeat')
     if (!this.advance(nowMs) || message.process === this.own.process) return
     const existing = this.others.get(message.process)
-    if (existing?.member.incarnation === message.incarnation && existing.address === from) {
-      if (message.sequence > existing.sequence) this.onHeartbeat(existing, message)
-    } else if (existing === undefined) {
-      if (this.freeCapacity()) this.monitor(from, message, undefined)
-    } else if (message.incarnation > existing.member.incarnation || this.isOverdue(existing)) {
-      this.monitor(from, message, existing.member)
+    if (existing === undefined) {
+      const hasRoom = this.freeCapacity()
+      if (hasRoom) this.monitor(from, message, undefined)
+      return
     }
+    const { incarnation } = existing.member
+    if (incarnation === message.incarnation && existing.address === from) {
+      if (message.sequence > existing.sequence) this.onHeartbeat(existing, message)
+      return
+    }
+    // Another process has this name. It replaces the known one if it is newer, or if that one has gone silent.
+    if (message.incarnation > incarnation || this.isOverdue(existing))
+      this.monitor(from, message, existing.member)
   }
 
   tick(monotonicMs: number): void {
@@ -151,6 +158,7 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     return { members: [{ ...this.own, phi: 0 }, ...others] }
   }
 
+  /** Moves the clock, which skips a pause of this process. @returns whether this member is still in the group. */
   private advance(nowMs: number): boolean {
     const forMs = this.clock.advance(nowMs, this.dueMs)
     if (forMs > 0) {
@@ -201,7 +209,9 @@ export class PhiAccrual implements FailureDetector<Heartbeat> {
     const { window, lastHeartbeatMs } = peer
     const isLate = peer.overdueMs <= nowMs
     // One long gap is an outage, and would blunt the detector. Several in a row are a new rhythm, learned in steps.
-    if (peer.isInRhythm && lastHeartbeatMs > this.burstEndMs && (!isLate || peer.punctual === 0)) {
+    const isOutage = isLate && peer.punctual > 0
+    const isInterval = peer.isInRhythm && lastHeartbeatMs > this.burstEndMs
+    if (isInterval && !isOutage) {
       window.add(Math.min(nowMs - lastHeartbeatMs, 2 * (peer.overdueMs - lastHeartbeatMs)))
     }
     peer.punctual = isLate ? 0 : peer.punctual + 1

@@ -1,4 +1,9 @@
-/** The dissemination component of SWIM: it applies updates, refutes those about itself, and adds news to messages. */
+/**
+ * The dissemination component of SWIM: it applies updates, refutes those about itself, and adds news to messages.
+ *
+ * An `Update` is a tuple, as on the wire: process, incarnation, state, address, metadata and accuser. Only a member itself
+ * raises its incarnation, which is how it refutes a suspicion.
+ */
 
 import { RunningClock } from '../failure-detection/running-clock.ts'
 import { type DetectorEvent, type DetectorSettings, isPresent } from '../failure-detection/types.ts'
@@ -31,6 +36,9 @@ const ownBytesMax = 200
 const backlogBytesMax = 480
 const syncBytesMax = 4 * 2 ** 20
 
+const isAliveAt = ([, , state, address]: Update, at: string): boolean =>
+  state === 'alive' && address === at
+
 export class Dissemination {
   readonly settings: SwimSettings
   readonly clock: RunningClock
@@ -59,9 +67,14 @@ export class Dissemination {
     this.health = Math.max(0, Math.min(healthMax, this.health + by))
   }
 
+  get name(): string {
+    return this.own[0]
+  }
+
   setOwn(incarnation: number, state: 'alive' | 'left', metadata: string | null): void {
     const before = viewOf(this.own)
-    this.own = [before.process, incarnation, state, this.own[3], metadata, '']
+    const [process, , , address] = this.own
+    this.own = [process, incarnation, state, address, metadata, '']
     this.ownBytes = updateBytes(this.own)
     this.spread(this.own)
     this.events.push({ kind: 'changed', member: viewOf(this.own), before })
@@ -69,17 +82,27 @@ export class Dissemination {
 
   /** @param shouldSpread Whether other members may not have the update yet. */
   onUpdate(update: Update, shouldSpread: boolean): void {
-    const process = update[0]
+    const [process, incarnation, state, , , accuser] = update
+    if (process === this.name) {
+      this.refute(update)
+      return
+    }
     const current = this.table.updates.get(process)
-    if (process === this.own[0]) this.refute(update)
-    else if (current === undefined) {
+    if (current === undefined) {
       // Adopting unknown dead members would keep them circulating forever.
-      if (isPresent(update[2])) this.apply(update, shouldSpread)
-    } else if (!overrides(update, current)) {
-      const isSameSuspicion = update[2] === 'suspect' && update[1] === current[1]
-      if (isSameSuspicion && this.suspicions.get(process)?.confirm(update[5])) this.spread(update)
-    } else if (update[2] === 'dead' && isPresent(current[2])) this.onDeathReport(update, current)
-    else this.apply(update, shouldSpread)
+      if (isPresent(state)) this.apply(update, shouldSpread)
+      return
+    }
+    const [, currentIncarnation, currentState] = current
+    if (overrides(update, current)) {
+      if (state === 'dead' && isPresent(currentState)) this.onDeathReport(update, current)
+      else this.apply(update, shouldSpread)
+      return
+    }
+    // A further accuser of a known suspicion shortens its timeout, and is news for the others.
+    if (state !== 'suspect' || incarnation !== currentIncarnation) return
+    const isNewAccuser = this.suspicions.get(process)?.confirm(accuser)
+    if (isNewAccuser) this.spread(update)
   }
 
   apply(update: Update, shouldSpread: boolean): void {
@@ -99,12 +122,13 @@ export class Dissemination {
   /** Whether more updates are queued than fit into a ping to a member whose name is as long as this one's. */
   hasBacklog(): boolean {
     if (this.rumors.size === 0 || this.table.present.length === 0) return false
-    const availableBytes = datagramBytes - headerBytes - ownBytesMax - 2 * textBytes(this.own[0])
+    const availableBytes = datagramBytes - headerBytes - ownBytesMax - 2 * textBytes(this.name)
     return this.rumors.exceeds(Math.min(backlogBytesMax, availableBytes))
   }
 
-  ping(member: Update, id: number, stream = false): void {
-    this.send(member[3], member[0], 'ping', id, member[0], stream)
+  /** @param id of the probe, or 0 for a ping that only tells a suspect what it must refute. */
+  ping([process, , , address]: Update, id: number, stream = false): void {
+    this.send(address, process, 'ping', id, process, stream)
   }
 
   send(
@@ -118,10 +142,10 @@ export class Dissemination {
     const { own, table } = this
     const current = table.updates.get(recipient)
     // Lifeguard's buddy system: a member hears first what it has to refute.
-    const mustRefute = current !== undefined && (current[2] !== 'alive' || current[3] !== to)
+    const mustRefute = current !== undefined && !isAliveAt(current, to)
     // An ack outside a probe answers an accusation, so it has the refutation whatever its size.
     const withOwn = this.ownBytes <= ownBytesMax || (kind === 'ack' && id === 0)
-    let availableBytes = datagramBytes - headerBytes - textBytes(own[0]) - textBytes(target)
+    let availableBytes = datagramBytes - headerBytes - textBytes(this.name) - textBytes(target)
     if (mustRefute) availableBytes -= updateBytes(current)
     if (withOwn) availableBytes -= this.ownBytes
     const updates = this.rumors.take(
@@ -131,7 +155,7 @@ export class Dissemination {
     )
     if (mustRefute && !updates.includes(current)) updates.push(current)
     if (withOwn && !updates.includes(own)) updates.push(own)
-    this.outgoing.push({ to, message: { kind, sender: own[0], id, target, stream, updates } })
+    this.outgoing.push({ to, message: { kind, sender: this.name, id, target, stream, updates } })
   }
 
   /** Anti-entropy: the whole list, or a random stretch of one that is too large. */
@@ -144,7 +168,7 @@ export class Dissemination {
       updates.push(update)
       bytes += updateBytes(update)
     }
-    const message = { kind, sender: this.own[0], id: 0, target: '', stream: true, updates }
+    const message = { kind, sender: this.name, id: 0, target: '', stream: true, updates }
     this.outgoing.push({ to, message })
   }
 
@@ -157,25 +181,30 @@ export class Dissemination {
    * own, which the suspect has had the time to refute.
    */
   private onDeathReport(update: Update, current: Update): void {
-    const suspicion = update[1] === current[1] ? this.suspicions.get(update[0]) : undefined
+    const [process, incarnation] = update
+    const [, currentIncarnation] = current
+    const suspicion = incarnation === currentIncarnation ? this.suspicions.get(process) : undefined
     if (suspicion === undefined) {
       this.apply(withState(update, 'suspect'), false)
       this.ping(update, 0)
-    } else if (this.clock.nowMs - suspicion.sinceMs >= 0.75 * suspicion.minMs)
-      this.apply(update, true)
+      return
+    }
+    const hasHadTime = this.clock.nowMs - suspicion.sinceMs >= 0.75 * suspicion.minMs
+    if (hasHadTime) this.apply(update, true)
   }
 
   private refute(update: Update): void {
     if (!overrides(update, this.own)) return
     const [, incarnation, state, address] = update
-    if (state === 'alive' && address !== this.own[3]) {
+    const [, , , ownAddress, ownMetadata] = this.own
+    if (state === 'alive' && address !== ownAddress) {
       // Two that outbid each other would never stop. The name is free again once its holder is suspect.
       if (this.nameTakenBy !== address) this.events.push({ kind: 'nameTaken', address })
       this.nameTakenBy = address
       return
     }
     if (state !== 'alive') this.adjustHealth(1)
-    this.setOwn(incarnation + 1, 'alive', this.own[4])
+    this.setOwn(incarnation + 1, 'alive', ownMetadata)
   }
 }
 

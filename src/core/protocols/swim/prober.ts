@@ -66,7 +66,7 @@ export class Prober {
     const { group, probe } = this
     const { kind, id, target, sender } = message
     // A process that has got the address of a dead one must not answer for it.
-    if (kind === 'ping' && target === group.own[0]) this.reply(from, message, 'ack')
+    if (kind === 'ping' && target === group.name) this.reply(from, message, 'ack')
     else if (kind === 'ping-req') this.relay(from, message)
     else if (kind === 'nack' && probe?.id === id) {
       probe.silent = probe.silent.filter((relay) => relay !== sender)
@@ -109,7 +109,7 @@ export class Prober {
   private fail({ member, silent }: Probe): void {
     const { group } = this
     group.adjustHealth(silent.length)
-    group.onUpdate(withState(member, 'suspect', group.own[0]), true)
+    group.onUpdate(withState(member, 'suspect', group.name), true)
     group.ping(member, 0)
   }
 

@@ -83,9 +83,12 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     stop = resolve
   })
   let isStopped = false
+  /** The last slot that was applied, and the one at which a snapshot was last attempted. */
   let applied = 0
   let snapshotAt = 0
+  /** Each write has a ticket. The writes up to this one are on disk. */
   let durableSequence = 0
+  /** Promises and votes, which may be sent only when the write with their ticket is durable. */
   let held: PaxosOutputs['sendAfter'][number][] = []
   let timer = timers.schedule(0, () => {}, { background: true })
 
@@ -128,11 +131,10 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     for (const message of out.send) send(addresses.addressOf(message.to), message)
     if (out.write !== undefined) disk.add(out.write)
     held.push(...out.sendAfter)
-    held = held.filter(({ ticket: writeSequence, message }) => {
-      if (writeSequence > durableSequence) return true
-      send(addresses.addressOf(message.to), message)
-      return false
-    })
+    const sendable = held.filter(({ ticket }) => ticket <= durableSequence)
+    held = held.filter(({ ticket }) => ticket > durableSequence)
+    for (const { message } of sendable) send(addresses.addressOf(message.to), message)
+
     stopOnError(() => applyChosen(out))
     if (isStopped) return
     clients.onOutputs(out)

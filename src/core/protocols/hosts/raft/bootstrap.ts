@@ -39,6 +39,7 @@ export function createBootstrap(context: MemberContext, hooks: BootstrapHooks): 
   const { electionMs, heartbeatMs } = state.settings
   // Without a directory, later members are discovered only when they connect, which they try several times in this period.
   const listenMs = directory ? 0 : Math.max(300, Math.min(2 * electionMs, 2_000))
+  /** The peers that have connected to this member, and those that have accepted its disk id. */
   const callers = new Set<MemberId>()
   const accepted = new Set<MemberId>()
   const task = `the first election of Raft member "${self.id}"`
@@ -64,12 +65,13 @@ export function createBootstrap(context: MemberContext, hooks: BootstrapHooks): 
     const silent = pendingPeers()
     const isRunning = (peer: MemberId) => callers.has(peer) || directory?.()?.includes(peer)
     const isNew = context.isGroupNew?.() === true && !silent.some(isRunning)
+    if (silent.length === 0) return undefined
+    const mayStartWithoutAll = policy === 'majority' || isNew
     // A running peer needs time to reject this member.
-    const isEnough =
-      (policy === 'majority' || isNew) &&
-      waitedMs >= self.greetingMs &&
-      isQuorum(configuration, (peer) => !silent.includes(peer))
-    if (silent.length === 0 || isEnough) return undefined
+    const hasWaited = waitedMs >= self.greetingMs
+    const hasMajority = isQuorum(configuration, (peer) => !silent.includes(peer))
+    if (mayStartWithoutAll && hasWaited && hasMajority) return undefined
+
     return `${silent.join(', ')} must answer first, because the group may exist already. Start all founders, or, for a group that is surely new, set bootstrap to "majority", which starts without them`
   }
 

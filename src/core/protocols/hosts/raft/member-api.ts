@@ -31,9 +31,9 @@ import type {
 } from './types.ts'
 
 export function createMemberApi(internals: MemberInternals): RaftHost {
-  const { ground, loop, snapshots, notices } = internals
-  const { proposals, reads, errands } = internals.desk
-  const { state, limits, self } = ground
+  const { context, loop, snapshots, observers } = internals
+  const { proposals, reads, adminRequests } = internals.requests
+  const { state, limits, self } = context
   let closing: Promise<void> | undefined
 
   async function propose(command: Uint8Array, options: WaitOptions): Promise<Uint8Array> {
@@ -66,9 +66,9 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
   ): Promise<Configuration> {
     requireWait(options.timeoutMs)
     requireRunning()
-    if (options.force !== true) await requireLiveMajority(ground, request, options)
+    if (options.force !== true) await requireLiveMajority(context, request, options)
     requireRunning()
-    const { id, end } = errands.begin('change', options, () =>
+    const { id, end } = adminRequests.begin('change', options, () =>
       whyInvalid(internals.status().configuration, request),
     )
     loop.push({ kind: 'change', id, change: request })
@@ -79,7 +79,7 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
   async function transfer(target: MemberId, options: WaitOptions): Promise<void> {
     requireWait(options.timeoutMs)
     requireRunning()
-    const { id, end } = errands.begin('transfer', options, () =>
+    const { id, end } = adminRequests.begin('transfer', options, () =>
       whyInvalid(internals.status().configuration, { kind: 'transfer', member: target }),
     )
     loop.push({ kind: 'transfer', id, target })
@@ -98,7 +98,9 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
   async function shutDown(): Promise<void> {
     const target = chooseSuccessor(state)
     if (target !== undefined && !isStopped) {
-      const { id, end } = errands.begin('transfer', { timeoutMs: 2 * state.settings.electionMs })
+      const { id, end } = adminRequests.begin('transfer', {
+        timeoutMs: 2 * state.settings.electionMs,
+      })
       loop.push({ kind: 'transfer', id, target })
       // If no member takes over, the others elect a leader by themselves.
       await end.catch(() => {})
@@ -125,7 +127,7 @@ export function createMemberApi(internals: MemberInternals): RaftHost {
       requireRunning()
       return snapshots.save()
     },
-    observe: notices.add,
+    observe: observers.add,
     stopped: internals.stopped,
     close,
     [Symbol.asyncDispose]: close,
@@ -159,11 +161,11 @@ export interface MemberContext {
 
 /** The components of a running member that its API uses. */
 export interface MemberInternals {
-  readonly ground: MemberContext
+  readonly context: MemberContext
   readonly loop: EventLoop
-  readonly desk: PendingRequests
+  readonly requests: PendingRequests
   readonly snapshots: SnapshotManager
-  readonly notices: StateObservers
+  readonly observers: StateObservers
   address(): string
   status(): RaftHostStatus
   stop(reason: StopReason): Promise<void>

@@ -2,6 +2,17 @@
  * Runs a Raft member: it passes events to the pure protocol and executes the outputs. Entries are written to disk and sent to
  * followers in parallel. A message that depends on a write is sent after it is durable. Committed entries are applied once, in
  * order.
+ *
+ * This file only connects the pieces, which call each other, so they are created first and run from `begin` on:
+ *
+ *   loop        feeds inputs to the protocol, and calls `handleOutputs`
+ *   requests    the proposals, reads and operator's requests that callers await
+ *   disk        the queue of writes, and the messages that wait for them
+ *   applier     gives committed entries to the state machine
+ *   snapshots   saves, sends and installs snapshots
+ *   peers       the connections, which exist once `begin` has opened them
+ *
+ * The member stops for good after a failure of its disk or its state machine, or when it is removed from the group.
  */
 
 import { errorFields, errorMessage } from '../../../errors/describe-error.ts'
@@ -37,6 +48,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
   let peers: Transport | undefined
   let stopping: Promise<void> | undefined
   let removed = false
+  /** Set when a peer knows this member with another disk, so its log and votes are lost. */
   let lostError: Error | undefined
 
   const requests = pendingRequests(runtime, limits, () => loop.wake())
@@ -95,6 +107,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     if (outputs.write !== undefined) disk.write(outputs.write)
     for (const { ticket: writeSequence, message } of outputs.sendAfter)
       disk.sendAfter(writeSequence, message)
+    // The order matters: a proposal must know its index before that entry is applied, or it would miss its result.
     requests.beforeApply(outputs)
     applier.push(outputs.committed)
     requests.afterApply(outputs, applier.index)
@@ -220,11 +233,11 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
   const unregister = observer.snapshot(`raft/${self.id}`, currentStatus)
   await begin()
   const internals: MemberInternals = {
-    ground: context,
+    context,
     loop,
-    desk: requests,
+    requests,
     snapshots,
-    notices: observers,
+    observers,
     address: () => getTransport().address,
     status: currentStatus,
     stop,

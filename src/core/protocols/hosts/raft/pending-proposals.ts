@@ -48,8 +48,11 @@ export class PendingProposals {
   #queue: Proposal[] = []
   /** Proposals that wait for a leader. */
   #parked: Proposal[] = []
+  /** The batches in the stage `machine`, by their id. */
   readonly #submitted = new Map<string, readonly Proposal[]>()
+  /** The proposals in the stage `log`. Leaders of different terms may have given several of them the same index. */
   readonly #byIndex = new Map<number, { readonly term: number; readonly proposal: Proposal }[]>()
+  /** The entries that were applied while a batch was submitted. A remote leader may report its index only afterwards. */
   readonly #recent = new Map<number, { readonly term: number; readonly result?: Uint8Array }>()
   #appliedIndex = 0
   #count = 0
@@ -142,10 +145,7 @@ export class PendingProposals {
     if (this.#submitted.size > 0) {
       this.#recent.set(index, result === undefined ? { term } : { term, result })
       if (this.#recent.size > recentMax)
-        for (const oldest of this.#recent.keys()) {
-          this.#recent.delete(oldest)
-          break
-        }
+        this.#recent.delete(this.#recent.keys().next().value as number)
     }
     const waiters = this.#byIndex.get(index)
     if (waiters === undefined) return

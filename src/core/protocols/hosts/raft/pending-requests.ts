@@ -13,7 +13,7 @@ import { PendingReads } from './pending-reads.ts'
 export interface PendingRequests {
   readonly proposals: PendingProposals
   readonly reads: PendingReads
-  readonly errands: AdminRequests
+  readonly adminRequests: AdminRequests
   gather(): readonly RaftInput[]
   /** Records the log index of each proposal, before committed entries are applied. */
   beforeApply(outputs: RaftOutputs): void
@@ -37,7 +37,7 @@ export function pendingRequests(
   return {
     proposals,
     reads,
-    errands: admin,
+    adminRequests: admin,
     gather: () => [
       ...proposals.take().map((item): RaftInput => ({ kind: 'propose', ...item })),
       ...reads.take().map((item): RaftInput => ({ kind: 'read', ...item })),

@@ -1,6 +1,13 @@
 /**
  * Takes snapshots when the log has grown, sends them to followers that need compacted entries, and installs those from the
  * leader. A snapshot is always durable before anything is discarded because of it.
+ *
+ * - Saving: `saveNow` writes the snapshot, and then tells the protocol and the log to discard entries. One save runs at a
+ *   time.
+ * - Sending: `send` streams the stored snapshot on a connection of its own, and tells the protocol whether it arrived.
+ * - Installing: `receiveOne` stores the file, and offers it to the protocol. If that answers with `install`, `installReceived`
+ *   adopts the file in the writer's queue, so in order with the log's writes. `loadInstalled` then restores the state machine.
+ *   From `install` until then, no snapshot is saved or accepted.
  */
 import { asError, errorFields, errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors/errors.ts'
@@ -63,14 +70,17 @@ export function createSnapshotManager(options: SnapshotManagerOptions): Snapshot
   const { runtime, observer, machine, storage, applier, push } = options
   const { snapshotEveryBytes, snapshotEveryEntries } = options.limits
   const ending = new AbortController()
+  /** The open connections in both directions. Those in `incoming` bring a snapshot here. */
   const transfers = new Set<Channel>()
   const incoming = new WeakSet<Channel>()
   let index = storage.restored.snapshot.index
   let saving: Promise<number> | undefined
   /** The last one that came, until it is adopted or abandoned. */
   let received: ReceivedSnapshot | undefined
+  /** The last incoming transfer. They run one after the other, because they share a file. */
   let receiving: Promise<void> | undefined
   let installing = false
+  /** After a save has failed on a full disk, the next waits until this index is applied. */
   let retryAtIndex = 0
   /** The snapshots that followers are receiving or installing. */
   const sent = new Map<MemberId, { readonly index: number; readonly sizeBytes: number }>()

@@ -1,6 +1,12 @@
 /**
  * The outgoing connection to one peer. It dials on demand and redials with backoff. Raft retransmits lost messages, so the
  * link drops them while it is disconnected or its queue is full, and reports the peer as unreachable.
+ *
+ *   idle       No connection is wanted yet. `send` or `connect` begins to dial.
+ *   dialling   Messages are queued. Each attempt takes the next address.
+ *   up         The queue is flushed once in each tick, unless the stream is full.
+ *   resting    The backoff after a failure. Messages are dropped. It then dials again if the peer is a member, or becomes idle.
+ *   closed     For good.
  */
 import { asError } from '../../../../errors/describe-error.ts'
 import { backoffMs } from '../../../../runtime/backoff.ts'
@@ -45,10 +51,10 @@ export class PeerLink {
   #current: Channel | undefined
   #queue: Message[] = []
   #queuedBytes = 0
-  #scheduled = false
-  #blocked = false
+  #isFlushScheduled = false
+  #isStreamFull = false
   #attempts = 0
-  #pinged = false
+  #isAwaitingPong = false
   #addressIndex = 0
   #redialTimer: Timer | undefined
 
@@ -92,19 +98,19 @@ export class PeerLink {
       this.#start()
       return
     }
-    if (this.#state !== 'up' || this.#scheduled || this.#blocked) return
-    this.#scheduled = true
+    if (this.#state !== 'up' || this.#isFlushScheduled || this.#isStreamFull) return
+    this.#isFlushScheduled = true
     queueMicrotask(() => this.#flush())
   }
 
   /** Call this periodically. It sends a ping, or closes the connection if the last one got no pong. */
   checkLiveness(): void {
-    if (this.#current === undefined || this.#blocked) return
-    if (this.#pinged) {
+    if (this.#current === undefined || this.#isStreamFull) return
+    if (this.#isAwaitingPong) {
       this.#current.close(new PeerError('silent', `"${this.#peer}" is silent`))
       return
     }
-    this.#pinged = true
+    this.#isAwaitingPong = true
     this.#current.send(frameKinds.ping, encodeNumber(0))
   }
 
@@ -154,12 +160,12 @@ export class PeerLink {
     this.#state = 'up'
     this.#addressIndex = 0
     this.#current = channel
-    this.#pinged = false
-    this.#blocked = false
+    this.#isAwaitingPong = false
+    this.#isStreamFull = false
     channel.listen({
       frame: (kind) => {
         if (kind !== frameKinds.pong) throw new PeerError('malformed', `frame of kind ${kind}`)
-        this.#pinged = false
+        this.#isAwaitingPong = false
         // Only a pong resets the backoff, because a connection may open and fail immediately.
         this.#attempts = 0
       },
@@ -190,8 +196,8 @@ export class PeerLink {
   }
 
   #flush(): void {
-    this.#scheduled = false
-    while (this.#current !== undefined && this.#queue.length > 0 && !this.#blocked) {
+    this.#isFlushScheduled = false
+    while (this.#current !== undefined && this.#queue.length > 0 && !this.#isStreamFull) {
       let bytes = 0
       let count = 0
       for (const message of this.#queue) {
@@ -203,10 +209,10 @@ export class PeerLink {
       this.#queuedBytes = this.#queue.reduce((sum, message) => sum + estimateSize(message), 0)
       if (this.#current.send(frameKinds.messages, encodeMessages(batch))) continue
       const waiting = this.#current
-      this.#blocked = true
+      this.#isStreamFull = true
       void waiting.drained().then(() => {
         if (this.#current !== waiting) return
-        this.#blocked = false
+        this.#isStreamFull = false
         this.#flush()
       })
     }

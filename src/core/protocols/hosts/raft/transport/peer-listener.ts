@@ -52,6 +52,7 @@ export async function listenForPeers(
 ): Promise<PeerListener> {
   const { self } = options
   const channels = new Set<Channel>()
+  /** The stream on which each peer sends its messages. A snapshot comes on a stream of its own. */
   const logChannels = new Map<MemberId, Channel>()
   let streams = 0
   let closed = false

@@ -66,7 +66,9 @@ export async function createTransport(
   const { self, pulseMs, givenAddresses, knownAddresses } = options
   const links = new Map<MemberId, PeerLink>()
   const advertised = new Map<MemberId, string>()
+  /** The address at which each peer last accepted a link of this process. Snapshots go there. */
   const reached = new Map<MemberId, string>()
+  /** This, `members` and `retired` are from the last `configure`. */
   let configured: Readonly<Record<MemberId, string>> = {}
   let members: readonly MemberId[] = []
   let retired: ReadonlySet<MemberId> = new Set()
@@ -101,6 +103,7 @@ export async function createTransport(
     return [...new Set(all)]
   }
 
+  /** Stores an address only if neither the configuration nor a directory would give it after a restart. */
   function remember(peer: MemberId, at: string | undefined): void {
     const task = `storing the address of Raft member "${peer}"`
     knownAddresses
@@ -118,6 +121,7 @@ export async function createTransport(
       { runtime, observer: options.observer },
       { task, fields: { id: self.id, peer } },
     )
+    /** Since when the link has been failing. */
     let lostMs: number | undefined
     const created = new PeerLink(runtime, {
       peer,
