@@ -457,8 +457,8 @@ export const features = [
     'breaker-hears-old-results',
     'breaker',
     'src/core/resilience/circuit-breaker/circuit-breaker.ts',
-    "if (state.kind === 'open') return\n    if (state.kind === 'closed' ?",
-    "state = this.#state\n    if (state.kind === 'open') return\n    if (state.kind === 'closed' ?",
+    "if (state.kind === 'open') return\n    const isStale =",
+    "state = this.#state\n    if (state.kind === 'open') return\n    const isStale =",
     'a result from before the circuit opened counts after it',
   ),
   mutant(

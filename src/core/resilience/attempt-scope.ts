@@ -3,6 +3,12 @@
  * so it is created lazily.
  *
  * It is a class because a getter on a prototype costs nothing to create, unlike one on an object literal.
+ *
+ * Nested rules form a chain of scopes, each the `#caller` of the next. Two things travel along it:
+ *
+ * - An abort goes inwards. A scope subscribes to its caller only when a signal is first read, here or further in (`#follow`).
+ * - Facts about local queues go outwards (`holdBack`, `shed`, `addQueueTime`), so that an outer circuit breaker does not blame
+ *   the server for time that was lost in this process.
  */
 import { anySignal, onAbort, sharedAbortController } from '../runtime/lifecycle/shared-signal.ts'
 import type { Attempt, ExecuteOptions, Repeats } from './executor.ts'
@@ -19,6 +25,7 @@ export class AttemptScope implements Attempt {
   #parent: AttemptScope | undefined
   #children: Set<AttemptScope> | undefined
   #isFollowing = false
+  /** An object means that it was aborted. */
   #state: 'running' | 'finished' | { readonly reason: unknown } = 'running'
   #isHeldBack = false
   #wasShed = false

@@ -235,6 +235,10 @@ function reportStop(failures: readonly unknown[], stoppedBy: RetryStop, observer
   observer.event('retriesStopped', { stoppedBy, attempts: failures.length, ...fields })
 }
 
+/**
+ * The last error's code is kept only if its outcome also describes all attempts together. A refusal after an attempt that may
+ * have taken effect does not.
+ */
 function finalError(
   failures: readonly unknown[],
   stoppedBy: RetryStop,

@@ -1,6 +1,9 @@
 /**
  * Sends statements of Holdfast's own ahead of a query, in the same round trip. Postgres runs all messages before a Sync as one
  * transaction, and skips the rest after an error.
+ *
+ * pg has no API for this, so `sendPipelined` overrides three methods of its query object. `prepare` writes the preludes before
+ * the query's own messages. The two handlers hide the preludes' rows and completions from pg, which expects one result.
  */
 import { processWide } from '../runtime/modules/process-wide.ts'
 
@@ -52,9 +55,10 @@ function writePrelude(client: object, wire: PgWire, prelude: Prelude): void {
 function notePrepared(client: { processID: number }, name: string, backendPid: unknown): void {
   const names = preparedNames.get(client)
   if (names) names.add(name)
-  // A pooler gives its clients process IDs of its own.
-  else if (names === undefined)
-    preparedNames.set(client, Number(backendPid) === client.processID && new Set())
+  if (names !== undefined) return
+  // The first statement was sent without a name, to learn this. A pooler gives its clients process IDs of its own.
+  const isDirect = Number(backendPid) === client.processID
+  preparedNames.set(client, isDirect ? new Set() : false)
 }
 
 /** @param onPreludeError gives the result if the query has not run. */
@@ -70,6 +74,7 @@ export function sendPipelined<Skipped>(
   let completed = 0
   return new Promise((resolve, reject) => {
     function callback(error: { code?: string } | null, result: object): void {
+      // The session has lost a prepared name, as after DISCARD ALL or behind a pooler, so this connection uses no more names.
       if (completed === 0 && error?.code === unknownStatement) preparedNames.set(client, false)
       if (!error) resolve(result)
       else if (completed < preludes.length) resolve(onPreludeError(error))
@@ -90,10 +95,11 @@ export function sendPipelined<Skipped>(
       if (!prelude) base.handleDataRow.call(query, message)
       else if (prelude.name) notePrepared(client, prelude.name, message.fields[0])
     }
-    query.handleCommandComplete = (message, wire) =>
-      completed < preludes.length
-        ? completed++
-        : base.handleCommandComplete.call(query, message, wire)
+    query.handleCommandComplete = (message, wire) => {
+      if (completed < preludes.length) completed += 1
+      else base.handleCommandComplete.call(query, message, wire)
+    }
+
     client.query(Object.assign(query, { query_timeout: options.query_timeout }))
   })
 }

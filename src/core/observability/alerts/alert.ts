@@ -28,7 +28,7 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AlertState, nextState, type Thresholds } from './hysteresis.ts'
 import { type AlertNotification, type AlertReceiver, createNotifications } from './notifications.ts'
-import { sharedState } from './shared-state.ts'
+import { SharedState } from './shared-state.ts'
 
 export interface AlertOptions {
   /** Reads the value. A throw, a result that is not a finite number, or no answer within 10 seconds counts as too high. */
@@ -191,11 +191,12 @@ function alertPart(
     above,
     at: new Date(clock.wallMs()).toISOString(),
   })
+  // The hysteresis runs on the monotonic clock, and the shared record has wall-clock times.
   const wallAheadMs = Math.round(clock.wallMs() - clock.monotonicMs())
   const shared =
     rule.shared === false
       ? undefined
-      : sharedState(node, name, {
+      : new SharedState(node, name, {
           notification,
           outgoing,
           everyMs: rule.everyMs,

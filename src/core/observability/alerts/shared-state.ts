@@ -1,10 +1,14 @@
 /**
- * The state of an alert across processes, in one record. It is raised while any process claims that its readings raise
- * it. The process whose write changes that sends the notification. Times are wall clocks, which must roughly agree.
+ * The state of an alert across processes, in one record. Each process whose readings raise the alert keeps a claim there,
+ * which expires unless it is renewed. The alert is raised while any claim raises it. The process whose write changes that
+ * sends the notification, so all processes together send one. Times are wall clocks, which must roughly agree.
+ *
+ * If the store fails or hangs, a process notifies a raise by itself, because the store may be the very thing that the alert is
+ * about. It remembers that, so that it does not repeat the notification when the store is back.
  */
 import { outcomeOf } from '../../errors/errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { AlertNotification, Notifications } from './notifications.ts'
 
 /** This is a stored format. */
@@ -37,13 +41,6 @@ export interface SharedAlert {
   readonly signal: AbortSignal
 }
 
-export interface SharedState {
-  /** Exchanges the state with the store, if it has changed or that is due. Never rejects. */
-  sync(): Promise<void>
-  /** The exchange in flight, if there is one. */
-  settled(): Promise<void> | undefined
-}
-
 const space = 'alerts'
 const attemptsMax = 10
 const claimsMax = 1_000
@@ -51,104 +48,159 @@ const claimsMax = 1_000
 const retainMs = 30 * 86_400_000
 const quiet: AlertRecord = { isRaised: false, sinceMs: 0, claims: {} }
 
-export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert): SharedState {
-  const { clock, random, identity } = node.runtime
-  const { own, outgoing, signal } = alert
-  const claimMs = Math.max(60_000, 3 * alert.everyMs)
-  const storing = trackOutage(node, { task: `state of alert "${name}"`, signal })
-  let isNew = true
-  let isLocal = false
-  /** Whether the record was raised when it was last read. */
-  let wasRaised = false
-  /** The state that this process has notified without the store since then. */
-  let notifiedLocally: boolean | undefined
-  let last = { own: '', atMs: Number.NEGATIVE_INFINITY }
-  let syncing: Promise<void> | undefined
+/** An exchange that takes longer counts as an outage of the store. */
+const hungAfterMs = 5_000
+const neverSynced = { own: '', atMs: Number.NEGATIVE_INFINITY }
 
-  function nextRecord(record: AlertRecord, nowMs: number): AlertRecord {
-    const others = Object.entries(record.claims).filter(
-      ([process, { untilMs }]) => untilMs > nowMs && (isNew || process !== identity.process),
-    )
-    const isClaimed = others.some(([, claim]) => claim.pendingSinceMs === undefined)
-    const isOrphan =
-      !isClaimed && record.claims[identity.process] === undefined && notifiedLocally !== false
-    if (record.isRaised && (isNew || isOrphan)) alert.adopt({ isRaised: true }, record.sinceMs)
-    else if (isNew && !isClaimed && others.length > 0) {
-      const pendingSinceMs = Math.min(...others.map(([, claim]) => claim.pendingSinceMs ?? nowMs))
-      alert.adopt({ isRaised: false, pendingSinceMs }, record.sinceMs)
+const raises = (claim: Claim): boolean => claim.pendingSinceMs === undefined
+
+export class SharedState {
+  readonly #node: HoldfastNode
+  readonly #name: string
+  readonly #alert: SharedAlert
+  readonly #process: string
+  /** How long a claim lasts without a renewal. */
+  readonly #claimMs: number
+  readonly #outage: Outage
+  #isFirstRead = true
+  /** The node has no store of records, so this process is on its own for good. */
+  #hasNoStore = false
+  /** Whether the record was raised after the last exchange. */
+  #wasRaised = false
+  /** The state that this process has notified without the store since then: `true` for raised. */
+  #notifiedLocally: boolean | undefined
+  /** This process's state as JSON when the last exchange began, and the time of that. */
+  #lastSync = neverSynced
+  #syncing: Promise<void> | undefined
+
+  constructor(node: HoldfastNode, name: string, alert: SharedAlert) {
+    this.#node = node
+    this.#name = name
+    this.#alert = alert
+    this.#process = node.runtime.identity.process
+    this.#claimMs = Math.max(60_000, 3 * alert.everyMs)
+    this.#outage = trackOutage(node, { task: `state of alert "${name}"`, signal: alert.signal })
+  }
+
+  /** The exchange in flight, if there is one. */
+  settled(): Promise<void> | undefined {
+    return this.#syncing
+  }
+
+  /** Exchanges the state with the store, if it has changed or the claim is due for renewal. Never rejects. */
+  async sync(): Promise<void> {
+    const own = JSON.stringify(this.#alert.own())
+    const atMs = this.#node.runtime.clock.monotonicMs()
+    const sinceLastMs = atMs - this.#lastSync.atMs
+    if (this.#hasNoStore) return this.#notifyLocally()
+    if (this.#syncing !== undefined) {
+      if (sinceLastMs > hungAfterMs) this.#notifyLocally()
+      return
     }
+    if (own === this.#lastSync.own && sinceLastMs < this.#claimMs / 4) return
+    this.#lastSync = { own, atMs }
+    this.#syncing = this.#outage
+      .watch(this.#exchange())
+      .then(this.#outage.recovered, (error: unknown) => this.#onSyncFailed(error))
+    await this.#syncing
+    this.#syncing = undefined
+  }
+
+  /** Reads the record, and writes it back with this process's claim. It starts again after a conflict. */
+  async #exchange(): Promise<void> {
+    const { outgoing } = this.#alert
+    const records = await this.#node.port('records')
+    for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
+      const stored = await records.get(space, this.#name)
+      const record: AlertRecord = stored === undefined ? quiet : JSON.parse(stored.value)
+      const nowMs = Math.round(this.#node.runtime.clock.wallMs())
+      let next = this.#nextRecord(record, nowMs)
+      this.#isFirstRead = false
+      const { unsent } = next
+      const isEarlierNotification = unsent !== undefined && unsent === record.unsent
+      if (isEarlierNotification && outgoing?.hasSent(unsent.id))
+        next = { ...next, unsent: undefined }
+
+      const value = JSON.stringify(next)
+      if (value !== JSON.stringify(record)) {
+        const expected = stored?.version ?? 'absent'
+        const version = await records.put({
+          space,
+          key: this.#name,
+          value,
+          expiresInMs: retainMs,
+          expected,
+        })
+        if (!version) continue
+      }
+      this.#notifiedLocally = undefined
+      // The author of an earlier notification has as long as a claim lasts to send it.
+      const isOursToSend = !isEarlierNotification || nowMs > next.sinceMs + this.#claimMs
+      if (next.unsent && isOursToSend) outgoing?.add(next.unsent.data, next.unsent.id)
+      this.#wasRaised = next.isRaised
+      return
+    }
+    this.#lastSync = neverSynced
+  }
+
+  #nextRecord(record: AlertRecord, nowMs: number): AlertRecord {
+    // At the first read, a claim under this process's name is that of its predecessor.
+    const others = Object.entries(record.claims).filter(
+      ([process, { untilMs }]) =>
+        untilMs > nowMs && (this.#isFirstRead || process !== this.#process),
+    )
+    this.#adoptState(
+      record,
+      others.map(([, claim]) => claim),
+      nowMs,
+    )
+
     const claims = Object.fromEntries(others.slice(0, claimsMax))
-    delete claims[identity.process]
-    const { isRaised: raises, pendingSinceMs } = own()
-    if (raises || pendingSinceMs)
-      claims[identity.process] = { untilMs: nowMs + claimMs, pendingSinceMs }
-    const isRaised = Object.values(claims).some((claim) => claim.pendingSinceMs === undefined)
+    delete claims[this.#process]
+    const own = this.#alert.own()
+    if (own.isRaised || own.pendingSinceMs) {
+      claims[this.#process] = { untilMs: nowMs + this.#claimMs, pendingSinceMs: own.pendingSinceMs }
+    }
+    const isRaised = Object.values(claims).some(raises)
     if (isRaised === record.isRaised) return { ...record, claims }
-    const id = `alert-${random.id('alert')}`
-    const unsent =
-      outgoing && notifiedLocally !== isRaised
-        ? { id, data: alert.notification(isRaised) }
-        : undefined
+
+    const id = `alert-${this.#node.runtime.random.id('alert')}`
+    const mustNotify = this.#alert.outgoing !== undefined && this.#notifiedLocally !== isRaised
+    const unsent = mustNotify ? { id, data: this.#alert.notification(isRaised) } : undefined
     return { isRaised, sinceMs: nowMs, claims, unsent }
   }
 
-  async function exchange(): Promise<void> {
-    const records = await node.port('records')
-    for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
-      const stored = await records.get(space, name)
-      const record: AlertRecord = stored === undefined ? quiet : JSON.parse(stored.value)
-      const nowMs = Math.round(clock.wallMs())
-      let next = nextRecord(record, nowMs)
-      isNew = false
-      const { unsent } = next
-      const isOld = unsent !== undefined && unsent === record.unsent
-      if (isOld && outgoing?.hasSent(unsent.id)) next = { ...next, unsent: undefined }
-      const value = JSON.stringify(next)
-      const write = { space, key: name, value, expiresInMs: retainMs }
-      const isSame = value === JSON.stringify(record)
-      if (!isSame && !(await records.put({ ...write, expected: stored?.version ?? 'absent' })))
-        continue
-      notifiedLocally = undefined
-      if (next.unsent && (!isOld || nowMs > next.sinceMs + claimMs)) {
-        outgoing?.add(next.unsent.data, next.unsent.id)
-      }
-      wasRaised = next.isRaised
+  /**
+   * A new process continues from the stored state, so that a restart neither clears the alert nor restarts `forMs`. A running one
+   * takes over a raised alert whose claims have expired, so that only readings can clear it.
+   */
+  #adoptState(record: AlertRecord, otherClaims: readonly Claim[], nowMs: number): void {
+    const isRaisedByOthers = otherClaims.some(raises)
+    const hasOwnClaim = record.claims[this.#process] !== undefined
+    const isOrphan = !isRaisedByOthers && !hasOwnClaim && this.#notifiedLocally !== false
+    if (record.isRaised && (this.#isFirstRead || isOrphan)) {
+      this.#alert.adopt({ isRaised: true }, record.sinceMs)
       return
     }
-    last = { own: '', atMs: Number.NEGATIVE_INFINITY }
+    if (!this.#isFirstRead || isRaisedByOthers || otherClaims.length === 0) return
+    const pendingSinceMs = Math.min(...otherClaims.map((claim) => claim.pendingSinceMs ?? nowMs))
+    this.#alert.adopt({ isRaised: false, pendingSinceMs }, record.sinceMs)
   }
 
-  /** The store may be the very thing that is down, so a raise does not wait for it. */
-  function notifyLocally(): void {
-    const { isRaised } = own()
-    if (
-      isRaised === (notifiedLocally ?? wasRaised) ||
-      (!isRaised && notifiedLocally === undefined && !isLocal)
-    )
-      return
-    notifiedLocally = isRaised
-    outgoing?.add(alert.notification(isRaised))
+  #notifyLocally(): void {
+    const { isRaised } = this.#alert.own()
+    if (isRaised === (this.#notifiedLocally ?? this.#wasRaised)) return
+    // Another process may still claim a raise that came through the store, so only the store can clear that one.
+    const isRaisedInStore = this.#notifiedLocally === undefined && !this.#hasNoStore
+    if (!isRaised && isRaisedInStore) return
+    this.#notifiedLocally = isRaised
+    this.#alert.outgoing?.add(this.#alert.notification(isRaised))
   }
 
-  function onSyncFailed(error: unknown): void {
-    isLocal = outcomeOf(error) === 'invalid' && !node.hasEngine('records')
-    if (!isLocal) storing.failed(error)
-    last = { own: '', atMs: Number.NEGATIVE_INFINITY }
-    notifyLocally()
-  }
-
-  return {
-    settled: () => syncing,
-    async sync() {
-      const now = { own: JSON.stringify(own()), atMs: clock.monotonicMs() }
-      const isHung = syncing !== undefined && now.atMs - last.atMs > 5_000
-      if (isLocal || isHung) notifyLocally()
-      if (isLocal || syncing !== undefined) return
-      if (now.own === last.own && now.atMs - last.atMs < claimMs / 4) return
-      last = now
-      syncing = storing.watch(exchange()).then(storing.recovered, onSyncFailed)
-      await syncing
-      syncing = undefined
-    },
+  #onSyncFailed(error: unknown): void {
+    this.#hasNoStore = outcomeOf(error) === 'invalid' && !this.#node.hasEngine('records')
+    if (!this.#hasNoStore) this.#outage.failed(error)
+    this.#lastSync = neverSynced
+    this.#notifyLocally()
   }
 }

@@ -111,7 +111,9 @@ export function createInstruments(context: MetricsContext): Instruments {
 }
 
 export function doublingBounds(name: string): readonly number[] {
-  const least = name.endsWith('Ms') ? 0.25 : name.endsWith('Bytes') ? 64 : 1
+  let least = 1
+  if (name.endsWith('Ms')) least = 0.25
+  if (name.endsWith('Bytes')) least = 64
   return Array.from({ length: 21 }, (_, index) => least * 2 ** index)
 }
 

@@ -50,6 +50,7 @@ export function createBatcher<Request, Response>(
   let burst = 0
   let failures = 0
 
+  /** Takes requests in order until the batch is full. One whose key is already in it stays at the front for a later batch. */
   function nextBatch(): PendingRequest<Request, Response>[] {
     if (!keyOf && !weight) return pending.splice(0, sizeMax)
     const batch: PendingRequest<Request, Response>[] = []
@@ -83,6 +84,7 @@ export function createBatcher<Request, Response>(
     try {
       const responses = await send(batch.map(({ request }) => request))
       for (const [index, entry] of batch.entries()) entry.resolve(responses[index] as Response)
+      // The first response stands for the batch, because responses that are promises can still fail.
       if (failuresMax) Promise.resolve(responses[0]).then(resetFailures, countFailure)
     } catch (error) {
       for (const entry of batch) entry.reject(error)
@@ -97,11 +99,8 @@ export function createBatcher<Request, Response>(
   }
 
   function countFailure(cause: unknown): void {
-    if (
-      !failuresMax ||
-      !(cause instanceof UnavailableError || cause instanceof OutcomeUnknownError)
-    )
-      return
+    const isOutage = cause instanceof UnavailableError || cause instanceof OutcomeUnknownError
+    if (!failuresMax || !isOutage) return
     failures += 1
     if (failures < failuresMax) return
     resetFailures()

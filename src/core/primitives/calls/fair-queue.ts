@@ -5,6 +5,10 @@
  * A key's calls start in order for as long as all of them can meet their deadlines. After that the newest go first (adaptive
  * LIFO), because the oldest would start with no time left. The deadlines decide this, not the age of the backlog, so that a
  * burst which can be served is served whole.
+ *
+ * Each key has a `Lane`, in the urgent or the ordinary `Tier` (`lane.ts`). A call's `Ticket` is `waiting` in its lane, then
+ * `running`, then `ended`. The counters here are the sums over all lanes, and only `#enqueue`, `#dequeue`, `#start`, `update`
+ * and `leave` change them. Whenever a slot may be free, `#dispatch` picks a lane, and `#serve` starts or sheds its next call.
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { Clock } from '../../runtime/clock.ts'
@@ -200,6 +204,7 @@ export class FairQueue<Item> {
     if (this.#reserved === 0) return true
     const slowSlots = Math.max(1, this.#concurrency - this.#reserved)
     if (this.#isSlow(lane) && this.#runningSlow >= slowSlots) return false
+    // Among the reserved slots, a key must hold less than its equal share of the free ones.
     return free > this.#reserved || lane.running * this.#busyKeys < free
   }
 
@@ -280,6 +285,7 @@ export class FairQueue<Item> {
     let neededMs = this.#waiting > 1 ? lane.neededMs(ticket) : 0
     if (lane.isNewestFirst) neededMs = Math.min(neededMs, (dueMs - ticket.arrivedMs) / 2)
     if (nowMs + neededMs >= dueMs) {
+      // An oldest call that still has some time is not shed. The lane turns to newest first, and it waits at the back.
       if (lane.isNewestFirst || this.#options.isOrdered || nowMs >= dueMs)
         this.#shed(ticket, 'late')
       lane.isNewestFirst = !this.#options.isOrdered && lane.waiting > 0

@@ -1,6 +1,10 @@
 /**
  * The unfinished writes of a queue, job or schedule. A graceful shutdown waits for them, and those with one id take effect in
  * the order of the calls. Unlike `orderByKey`, it lets consecutive writes of one kind overlap, so that they still share a batch.
+ *
+ * The writes of an id form a chain of groups. A write joins the last group if it has the same kind, and otherwise appends a
+ * new one, which becomes ready when the one before it is empty. Only the last group of each id is in the map. A paged write
+ * has too many ids for that, so it is kept apart, and each later write asks whether it concerns its id.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type RunningCalls, trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
@@ -48,7 +52,9 @@ export interface PendingWrites {
 interface Group {
   readonly kind: string | undefined
   readonly ready: Promise<void> | undefined
+  /** The writes that have not ended. */
   size: number
+  /** Makes the following group ready. The last group has none. */
   startNext: (() => void) | undefined
 }
 
@@ -127,6 +133,7 @@ export function trackWrites(node: HoldfastNode, subject: string): PendingWrites 
 
   const beginMany: PendingWrites['beginMany'] = (ids, kind) => {
     const has = createLookup(ids)
+    // It waits for the earlier writes of its ids by joining their chains. The entry without an id counts it as a running call.
     const busyIds = [...lastGroups.keys()].filter(has)
     const writes = [undefined, ...busyIds].map((id) => joinGroup(id))
     const waits = [...writes.map(({ ready }) => ready), ...[...paged].map(({ ended }) => ended)]
@@ -148,7 +155,8 @@ export function trackWrites(node: HoldfastNode, subject: string): PendingWrites 
 
   const run: PendingWrites['run'] = async (id, kind, value, write) => {
     // An asynchronous schema takes any time, so a later write could overtake this one. Its failure is thrown below.
-    const isLate = value instanceof Promise && catchRejection(value, () => {})
+    const isLate = value instanceof Promise
+    if (isLate) catchRejection(value, () => {})
     const { ready, end } = begin(id, isLate ? undefined : kind)
     try {
       if (ready !== undefined) await ready

@@ -2,6 +2,9 @@
  * The time limit of calls to a store, for features that bypass a store which is down. A call also waits in this process: for a
  * batch, for a connection, or for a busy event loop. None of that says anything about the server. So a call ends at the limit
  * only if the store has been silent for that long, and otherwise at five times the limit, as overloaded.
+ *
+ * A call has two stages. For the first half of its time it has only an entry in a list of deadlines, which keeps healthy calls
+ * cheap. It then joins `LateCalls`, whose timer checks whether the store answers other calls, and decides when it fails.
  */
 import { DeadlineExceededError, UnavailableError } from '../../errors/errors.ts'
 import type { Observer } from '../../observability/observer.ts'
@@ -46,6 +49,7 @@ interface Answers {
   progress: number | undefined
 }
 
+const lateShare = 0.5
 const timeoutsMax = 5
 const checksPerTimeout = 20
 const reportEveryMs = 30_000
@@ -64,78 +68,109 @@ function answersOf(store: WatchedStore): Answers {
   return answers
 }
 
-export function createResponseLimit(
-  { runtime: { clock, timers }, observer }: LimitContext,
-  { subject, timeoutMs, hasSeveralServers = false }: ResponseLimitOptions,
-): ResponseLimit {
-  const deadlines = createDeadlines(clock, timers, { keepsAlive: true, areFixed: true })
-  const lateAfterMs = timeoutMs / 2
-  /** Oldest first. */
-  const lateCalls = new Set<LateCall>()
-  let timer: Timer | undefined
-  let checkAtMs = 0
+/**
+ * The late calls of one limit. Their times are on a responsive clock: the monotonic clock without the time for which checks were
+ * overdue. A blocked event loop reads no answers, so that time must not count as silence of the store.
+ */
+class LateCalls {
+  readonly #context: LimitContext
+  readonly #subject: string
+  readonly #timeoutMs: number
+  /** Oldest first. The timer runs while there are any. */
+  readonly #calls = new Set<LateCall>()
+  #timer: Timer | undefined
+  #checkAtMs = 0
   /** How much the checks have been delayed in all, since the first of the late calls. */
-  let lagMs = 0
-  /** The last answer that a check has seen, and its time without the lag. */
-  let lastAnswer = { atMs: Number.NaN, responsiveMs: 0 }
-  let reportedMs = Number.NEGATIVE_INFINITY
+  #lagMs = 0
+  /** The last answer that a check has seen, on both clocks. It is converted once, because the lag grows afterwards. */
+  #lastAnswer = { atMs: Number.NaN, responsiveMs: 0 }
+  #reportedMs = Number.NEGATIVE_INFINITY
 
-  /** A clock that stops while a check is overdue, because a blocked event loop reads no answers. */
-  const responsiveMs = (atMs: number): number => Math.min(atMs, checkAtMs) - lagMs
-
-  function scheduleCheck(nowMs: number, delayMs: number): void {
-    checkAtMs = nowMs + delayMs
-    timer = timers.schedule(delayMs, check)
+  constructor(context: LimitContext, { subject, timeoutMs }: ResponseLimitOptions) {
+    this.#context = context
+    this.#subject = subject
+    this.#timeoutMs = timeoutMs
   }
 
-  function addLate(store: WatchedStore, fail: LateCall['fail'], nowMs: number): LateCall {
+  add(store: WatchedStore, fail: LateCall['fail'], nowMs: number): LateCall {
     const progressBefore = store.queueProgress?.()
-    if (lateCalls.size === 0) {
-      lagMs = 0
-      lastAnswer = { atMs: Number.NaN, responsiveMs: 0 }
+    if (this.#calls.size === 0) {
+      this.#lagMs = 0
+      this.#lastAnswer = { atMs: Number.NaN, responsiveMs: 0 }
       answersOf(store).progress = progressBefore
-      scheduleCheck(nowMs, timeoutMs / checksPerTimeout)
+      this.#scheduleCheck(nowMs, this.#timeoutMs / checksPerTimeout)
     }
-    const call = { store, fail, progressBefore, sinceMs: responsiveMs(nowMs) }
-    lateCalls.add(call)
+    const call = { store, fail, progressBefore, sinceMs: this.#responsiveMs(nowMs) }
+    this.#calls.add(call)
     return call
   }
 
-  function lastAnswerMs(store: WatchedStore, nowMs: number): number {
+  remove(call: LateCall): void {
+    const wasWaiting = this.#calls.delete(call)
+    if (wasWaiting && this.#calls.size === 0) this.#timer?.cancel()
+  }
+
+  markOverloaded(error: Error): void {
+    overloadErrors.add(error)
+    const nowMs = this.#context.runtime.clock.monotonicMs()
+    if (nowMs - this.#reportedMs < reportEveryMs) return
+    this.#reportedMs = nowMs
+    this.#context.observer.event('storeOverloaded', { subject: this.#subject })
+  }
+
+  #responsiveMs(atMs: number): number {
+    return Math.min(atMs, this.#checkAtMs) - this.#lagMs
+  }
+
+  #scheduleCheck(nowMs: number, delayMs: number): void {
+    this.#checkAtMs = nowMs + delayMs
+    this.#timer = this.#context.runtime.timers.schedule(delayMs, () => this.#check())
+  }
+
+  /** On the responsive clock. Progress in the driver's own queue counts as an answer. */
+  #lastAnswerMs(store: WatchedStore, nowMs: number): number {
     const answers = answersOf(store)
     const progress = store.queueProgress?.()
     if (progress !== answers.progress) Object.assign(answers, { progress, atMs: nowMs })
     const { atMs } = answers
-    if (atMs !== lastAnswer.atMs) lastAnswer = { atMs, responsiveMs: responsiveMs(atMs) }
-    return lastAnswer.responsiveMs
+    if (atMs !== this.#lastAnswer.atMs)
+      this.#lastAnswer = { atMs, responsiveMs: this.#responsiveMs(atMs) }
+    return this.#lastAnswer.responsiveMs
   }
 
-  function check(): void {
-    const nowMs = clock.monotonicMs()
+  /** Fails the calls whose time is over, up to the first that has some left. */
+  #check(): void {
+    const timeoutMs = this.#timeoutMs
+    const nowMs = this.#context.runtime.clock.monotonicMs()
     let leftMs = 0
-    for (const call of lateCalls) {
-      const startMs = call.sinceMs - lateAfterMs
-      const silentAtMs = Math.max(startMs, lastAnswerMs(call.store, nowMs)) + timeoutMs
+    for (const call of this.#calls) {
+      const startMs = call.sinceMs - lateShare * timeoutMs
+      const silentAtMs = Math.max(startMs, this.#lastAnswerMs(call.store, nowMs)) + timeoutMs
       const endMs = Math.min(silentAtMs, startMs + timeoutsMax * timeoutMs)
-      leftMs = endMs - responsiveMs(nowMs)
+      leftMs = endMs - this.#responsiveMs(nowMs)
       if (leftMs >= 1) break
-      lateCalls.delete(call)
+      this.#calls.delete(call)
       const message = `no answer within ${Math.round(endMs - startMs)} ms`
       const error = new DeadlineExceededError('unknown', message, { details: { timeoutMs } })
-      if (endMs < silentAtMs) markOverloaded(error)
-      call.fail(error, endMs === silentAtMs)
+      const isSilent = endMs === silentAtMs
+      if (!isSilent) this.markOverloaded(error)
+      call.fail(error, isSilent)
     }
-    lagMs += Math.max(0, nowMs - checkAtMs)
-    if (lateCalls.size > 0) scheduleCheck(nowMs, Math.min(leftMs, timeoutMs / checksPerTimeout))
+    this.#lagMs += Math.max(0, nowMs - this.#checkAtMs)
+    if (this.#calls.size > 0)
+      this.#scheduleCheck(nowMs, Math.min(leftMs, timeoutMs / checksPerTimeout))
   }
+}
 
-  function markOverloaded(error: Error): void {
-    overloadErrors.add(error)
-    const nowMs = clock.monotonicMs()
-    if (nowMs - reportedMs < reportEveryMs) return
-    reportedMs = nowMs
-    observer.event('storeOverloaded', { subject })
-  }
+export function createResponseLimit(
+  context: LimitContext,
+  options: ResponseLimitOptions,
+): ResponseLimit {
+  const { clock, timers } = context.runtime
+  const { timeoutMs, hasSeveralServers = false } = options
+  const deadlines = createDeadlines(clock, timers, { keepsAlive: true, areFixed: true })
+  const lateAfterMs = lateShare * timeoutMs
+  const lateCalls = new LateCalls(context, options)
 
   return (store, call) =>
     new Promise((resolve, reject) => {
@@ -148,25 +183,25 @@ export function createResponseLimit(
       }
       const deadline = createDeadline(clock.monotonicMs() + lateAfterMs, (nowMs) => {
         deadlines.remove(deadline)
-        late = addLate(store, fail, nowMs)
+        late = lateCalls.add(store, fail, nowMs)
       })
       deadlines.add(deadline)
       function end(): void {
         if (late === undefined) deadlines.remove(deadline)
-        else if (lateCalls.delete(late) && lateCalls.size === 0) timer?.cancel()
+        else lateCalls.remove(late)
       }
       Promise.resolve(call).then(
         (result) => {
           end()
-          const isEvidence = late === undefined ? !hasSeveralServers : !isAnswerIgnored
-          if (isEvidence) answersOf(store).atMs = clock.monotonicMs()
+          const extendsOtherCalls = late === undefined ? !hasSeveralServers : !isAnswerIgnored
+          if (extendsOtherCalls) answersOf(store).atMs = clock.monotonicMs()
           resolve(result)
         },
         (error: unknown) => {
           end()
           // The driver has its own limit on the wait for a connection.
           const hasQueueMoved = late && late.progressBefore !== store.queueProgress?.()
-          if (hasQueueMoved && error instanceof UnavailableError) markOverloaded(error)
+          if (hasQueueMoved && error instanceof UnavailableError) lateCalls.markOverloaded(error)
           reject(error)
         },
       )

@@ -28,6 +28,7 @@ const gapsMax = 4
 
 const isAhead = ({ throughMs }: Position, nowMs: number): boolean => throughMs > nowMs + toleranceMs
 
+/** The gap whose times a clock at `nowMs` should run. An unused gap counts only if the position is ahead of that clock. */
 function gapAt(position: Position, nowMs: number): Gap | undefined {
   return position.gaps?.findLast(
     ({ afterMs, untilMs, isInUse }) =>
@@ -80,6 +81,7 @@ export function recoverPosition(
   const isInGap = (ms: number) =>
     position.gaps?.some((other) => other.isInUse && ms < other.untilMs)
   if (begunMs.some(isInGap)) return undefined
+  // All known runs are in the future, so nothing shows that the times around now have not run.
   if (begunMs.length > 0 && begunMs.every((ms) => ms > nowMs)) return undefined
   const untilMs = Math.min(position.throughMs + 1, ...begunMs.filter((ms) => ms > nowMs))
   return rewindPosition(position, nowMs, untilMs)

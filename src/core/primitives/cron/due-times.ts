@@ -58,7 +58,13 @@ export function dueTimes(
   }
 }
 
-/** The library matches local times as if they were UTC. Its own zones repeat lists of hours and drop skipped ones. */
+/**
+ * The library matches local times as if they were UTC. Its own zones repeat lists of hours and drop skipped ones.
+ *
+ * So this searches one stretch of constant offset at a time. A match counts if no transition lies before it. Otherwise the
+ * search starts again at that transition, with the new offset. For a distant match it skips to two days before, because only
+ * the offset near a match can move it.
+ */
 function nextInZone(zone: TimeZone, local: CronPattern, isInterval: boolean): DueTimes['next'] {
   const matchFrom = (localMs: number): number => firstMatch(local, localMs)
 
@@ -68,8 +74,10 @@ function nextInZone(zone: TimeZone, local: CronPattern, isInterval: boolean): Du
       const shiftedMs = isInterval ? undefined : zone.transition(fromMs - dayMs, fromMs)
       if (shiftedMs !== undefined) {
         const beforeMs = zone.offsetMs(shiftedMs - stepMs)
+        // The clocks have just gone forward, over a local time that matches.
         const isSkipped = fromMs === shiftedMs && matchFrom(fromMs + beforeMs) < fromMs + offsetMs
         if (isSkipped) return fromMs
+        // If the clocks have gone back, the local times up to here have already had their turn.
         const repeatsUntilMs = shiftedMs + beforeMs - offsetMs
         fromMs = Math.max(fromMs, repeatsUntilMs)
       }

@@ -1,6 +1,13 @@
 /**
  * Polls for due decisions, and buffers those that have no free slot yet. An idle process polls about every five seconds by
  * default. A notification, a freed slot or a known due time brings the next poll forward.
+ *
+ * One poll runs at a time, and `#pollAt` only ever moves the next one earlier. A poll has two parts:
+ *
+ * 1. `#fetchAndClaim` claims buffered records, and then takes more from the store. A taken record is hidden from other pollers
+ *    for `reservationMs`. If its lane has no free slot, it goes to that lane's buffer.
+ * 2. `#recover` runs only behind a backlog. Recovery work has slots of its own, but its records stand behind the backlog in
+ *    the store. So a sweep reads all due records to find them, and then pauses in proportion to its cost.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors/errors.ts'
@@ -104,18 +111,24 @@ export class Poller {
   readonly #random: RandomSource
   readonly #unclaimable: UnclaimableTracker
   readonly #nextPoll: Deadline
+  /** The timers of `wakeIn`. */
   readonly #dueTimes = new Set<Deadline>()
   #unwatch: (() => void) | undefined
   #isStopped = false
   #isPolling = false
   /** A poll was due while another one ran. */
   #hasMissedPoll = false
+  /** The store has failed during the current or last poll. */
   #hasClaimFailed = false
   /** Whether the store may have more due decisions for this process. */
   #hasMore = false
   /** Whether `wake` was called since the last poll began. */
   #isWoken = false
   readonly #waiting = { ordinary: new WaitingRecords(), recovery: new WaitingRecords() }
+  /**
+   * `isWanted`: recovery work is known to be due. `earliestMs`: the end of the pause after a sweep. `regularMs`: when the next
+   * is due without a reason.
+   */
   readonly #sweeps = { isWanted: false, earliestMs: 0, regularMs: 0 }
   /** The keys of unreadable records that were already reported. */
   #unreadable: readonly string[] = []
@@ -263,6 +276,7 @@ export class Poller {
       const free = this.#options.freeSlots()
       if (free === 0) break
       this.#lastPollMs = this.#clock.monotonicMs()
+      // Twice the free slots, because other processes win some claims. Later rounds get past records that cannot run here.
       const limit = round === 0 ? Math.min(batchMax, 2 * free) : batchMax
       this.#hasMore = false
       const { records } = await this.#options.take(limit, reservationMs)
@@ -275,6 +289,7 @@ export class Poller {
     return claimed
   }
 
+  /** Whether due work may be waiting, in the store or in a buffer. */
   #isBehind(): boolean {
     return this.#hasMore || this.#waiting.ordinary.hasAny || this.#waiting.recovery.hasAny
   }

@@ -27,10 +27,12 @@ interface Grantor {
 
 export class ManagedLease implements RenewableLease {
   readonly context: HolderContext
+  /** The links in the list of `lease-renewals.ts`. */
   before: RenewableLease | undefined
   after: RenewableLease | undefined
   onEnd: (() => void) | undefined
   isFenced = false
+  /** It has expired, a renewal was refused, or its release found it gone. */
   private isMarkedLost = false
   private readonly queue: Grantor
   acquiredAtMs: number
@@ -38,6 +40,7 @@ export class ManagedLease implements RenewableLease {
   private readonly fields: Pick<HeldLeaseView, 'name' | 'token' | 'holder'>
   private lease: Lease
   private renewAtMs: number
+  /** `undefined` while the lease is held. It is set once. */
   private endReason: 'released' | LeaseLostError | undefined
   /** It was released under its running work. */
   private isGivenUp = false
@@ -170,6 +173,7 @@ export class ManagedLease implements RenewableLease {
         outage.recovered()
         observer.measure('leaseRenewalMs', clock.monotonicMs() - nowMs)
         if (this.endReason !== undefined || !this.checkHeld(clock.monotonicMs())) return
+        // Renewals can overlap, and their responses can arrive out of order.
         if (renewed.validUntilMs > this.lease.validUntilMs) this.lease = renewed
         this.renewAtMs = renewalTimeMs(this.lease, this.context)
         renewals.wakeBy(this.nextCheckMs())
@@ -225,6 +229,7 @@ export class ManagedLease implements RenewableLease {
     const wasHeld = this.checkHeld(runtime.clock.monotonicMs())
     if (wasHeld) this.end('released')
     else if (this.context.isClosed) return Promise.resolve(false)
+    // A lost lease has already left its queue, so it has nothing to hand over.
     const released = wasHeld
       ? this.queue.release(this.lease)
       : releaseLease(this.context, this.lease)

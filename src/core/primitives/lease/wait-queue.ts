@@ -5,6 +5,15 @@
  *
  * The order is FIFO within the process. The store decides the order between processes. It is no `FairQueue`, because the store
  * grants the slots, and a wait's time limit does not cover the work.
+ *
+ * The queue is in one of three states:
+ *
+ *   idle         There is no attempt: nobody waits, or this process holds an exclusive name and will hand it over.
+ *   requesting   The attempt has a request in flight.
+ *   queued       The attempt sleeps until the store wakes it, or until its next retry.
+ *
+ * `acquireLoop` owns the attempt for as long as it is `this.attempt`, and checks that after each `await`. When the last waiter
+ * leaves, `cleanUpIfEmpty` abandons the attempt, which withdraws whatever the store has granted or queued for it.
  */
 
 import { DeadlineExceededError, OutcomeUnknownError, outcomeOf } from '../../errors/errors.ts'
@@ -45,11 +54,13 @@ export class LeaseWaitQueue {
   private timedOut: Set<LeaseWaiter> | undefined
   /** The attempt for the first waiter. An exclusive name needs none while this process holds it. */
   private attempt: LeaseAttempt | undefined
+  /** The leases that this queue has granted and that have not ended. */
   private held = 0
   /** When other processes last had a chance to acquire the name. */
   private handoverSinceMs = 0
   /** The start of the current run of store failures. */
   private failingSinceMs: number | undefined
+  /** All its grants so far, which shows whether the queue has moved during a wait. */
   private grants = 0
 
   /** @param onEmpty called when the queue has no holder and no waiter left. */
@@ -162,6 +173,7 @@ export class LeaseWaitQueue {
       return released
     }
     attempt.needsWithdrawal = true
+    // One request releases the lease and asks for the next. If it fails, the release and the attempt are retried separately.
     const response = store.release(lease, this.buildRequest(attempt, true))
     void this.acquireLoop(
       attempt,

@@ -28,6 +28,7 @@ interface Link {
   isBusy: boolean
   usedAtMs: number
   pingedAtMs: number
+  /** Infinite while no ping is unanswered. */
   pongDueAtMs: number
   bytesSincePing: number
 }
@@ -97,8 +98,10 @@ export class Links {
       tooLong: (length, max) =>
         new CorruptDataError(`a frame has ${length} bytes; expected at most ${max}`),
       accept(body) {
-        if (body.length > 0) receive(body, stream.remote)
-        else if (!stream.write(new Uint8Array(1))) hangUp()
+        if (body.length > 0) return receive(body, stream.remote)
+        // A peer that sends pings and reads no pongs would fill this process's memory.
+        const hasRoom = stream.write(new Uint8Array(1))
+        if (!hasRoom) hangUp()
       },
     })
     stream.receive({
@@ -147,6 +150,7 @@ export class Links {
     return link
   }
 
+  /** After a failure it drops the waiting frames, and dials again only if new ones have come by `redialMs`. */
   async #connect(address: string, link: Link): Promise<void> {
     const { network, timers } = this.#runtime
     const { signal } = link.dropping
@@ -175,6 +179,7 @@ export class Links {
     }
   }
 
+  /** Sends the waiting frames, and resolves when the connection ends. The receiver sends nothing but one byte for each ping. */
   #pump(link: Link, stream: ByteStream): Promise<unknown> {
     return new Promise((resolve) => {
       const pong = (): void => {
@@ -197,7 +202,8 @@ export class Links {
       link.pongDueAtMs = nowMs + responseTimeoutMs + link.bytesSincePing / bytesPerMsMin
       link.bytesSincePing = 0
     }
-    link.isBusy = waiting.length > 0 && !stream.write(encodeFrames(waiting, link.waitingBytes))
+    const hasRoom = waiting.length === 0 || stream.write(encodeFrames(waiting, link.waitingBytes))
+    link.isBusy = !hasRoom
     link.waiting = []
     link.waitingBytes = 0
     if (this.#isClosing) stream.end()

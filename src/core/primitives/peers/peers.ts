@@ -3,6 +3,9 @@
  *
  * With the node's `tls`, every peer's certificate must have the name `peers.NAMESPACE`. Peers trust each other, so any
  * admitted peer can claim any process name.
+ *
+ * Delivery is best effort. A small message goes as a datagram if the group wants that and has no TLS. All others go over TCP
+ * (`links.ts`), and so do those to a peer whose datagrams seem blocked (`datagram-fallback.ts`).
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -46,6 +49,9 @@ export async function openPeers<Message>(
   const { clock, timers, identity } = node.runtime
   const group = `${options.kind}/${encodeURIComponent(options.name)}`
   const codec = createEnvelopeCodec<Message>(node, `${node.namespace}/${group}`)
+  /**
+   * Callbacks that became due before `openPeers` had returned. They run in the tick after that, and this is then `undefined`.
+   */
   let early: (() => void)[] | undefined = []
   let closing: Promise<void> | undefined
 
@@ -185,6 +191,7 @@ async function openPort(
   const { tls, listen, advertise } = endpoint
   const refused = (remote: string, error: unknown): void =>
     observer.event('peerMessageRefused', { group, remote, ...errorFields(error) })
+  /** The addresses that have been reported as failing, so that their recovery is reported too. */
   const failing = new Set<string>()
   /** When the attempts to connect began to fail, and when the last one did. */
   const silent = new Map<string, { readonly sinceMs: number; readonly lastMs: number }>()
@@ -194,6 +201,7 @@ async function openPort(
     // Peers come and go, so only a TLS failure is a warning that needs a recovery.
     if (cause === 'tls' && failing.size < failingMax) failing.add(address)
     observer.event('peerUnreachable', { group, address, cause, ...fields })
+    // A crashed peer leaves the registry, so only one that stays registered and unreachable deserves a warning.
     const peer = peerAt(address)?.process
     if (peer === undefined || failing.has(address)) return void silent.delete(address)
     const nowMs = runtime.clock.monotonicMs()
@@ -212,6 +220,7 @@ async function openPort(
   const security = { tls, serverName: `peers.${namespace}` }
   const links = new Links(runtime, { security, receive, refused, unreachable, connected })
 
+  /** The UDP port with the listener's number may be taken, so it tries again with another listener. */
   async function bind(attempt: number): Promise<[Listener, DatagramSocket?]> {
     const listener = await network.listen(anyPort(listen), (stream) => links.accept(stream), {
       tls,

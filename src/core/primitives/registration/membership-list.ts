@@ -82,6 +82,7 @@ export function membershipList<Value>({
       if (!hasLeft) markGone(name, { entry, id })
       return undefined
     }
+    // A registration that has left never returns, so this value is a stale one.
     if (hasLeft) return 'resurrectionRefused'
     if (presentRow?.entry.key === entry.key && presentRow.entry.value === entry.value)
       return undefined

@@ -1,6 +1,10 @@
 /**
  * Shared registry session: one session keeps all entries of a process. When it is lost another is opened, after a random
  * pause, so that a thousand processes do not return in one instant, and every entry is registered again under its old key.
+ *
+ * Two kinds of loop run. `maintainSession` opens sessions, and publishes the current one in `sessions`. Each entry has a
+ * `maintainEntry`, which waits for a session, and then writes the entry's value whenever it changes, until that session is
+ * lost.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, outcomeOf, UnavailableError } from '../../errors/errors.ts'
@@ -95,6 +99,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
   }
   let sessionLoop: Promise<void> | undefined
   let lastSequence = 0
+  /** How long the registry's watchers may take to see a change. */
   let noticeMs = 0
   let leftAtMs = Number.NEGATIVE_INFINITY
 

@@ -202,7 +202,9 @@ class Breaker implements Admission<Permit>, Circuit {
   release({ state, attempt, startedMs }: Permit, outcome: CallOutcome): void {
     if (this.#isHeldClosed) return
     if (state.kind === 'open') return
-    if (state.kind === 'closed' ? state !== this.#state : state.recovery !== this.#recovery) return
+    const isStale =
+      state.kind === 'closed' ? state !== this.#state : state.recovery !== this.#recovery
+    if (isStale) return
     if (outcome === 'ignored') {
       if (state.kind === 'half-open') state.admitted -= 1
       return

@@ -1,6 +1,15 @@
 /**
  * The rate store of a node, behind a timeout and a circuit breaker. A limiter runs before every request, so an unresponsive
  * store must not delay them all. A backlog in this process never opens the breaker: a flood would switch the limits off.
+ *
+ * There are two kinds of call, each with a breaker of its own:
+ *
+ * - `optional` calls have a fallback, so a failure becomes an `Undecided` result. Any failure of the store sets `failure`.
+ * - `required` calls throw. Only a timeout during which nothing was answered sets `stall`.
+ *
+ * While a breaker is set, calls fail at once, and one in each `outageRetryMs` probes the store. A call checks the breaker
+ * again when its turn in the queue has come. It compares it by identity with the one at its start, so that a probe passes the
+ * breaker that it is probing, but no call passes a newer one.
  */
 
 import {
@@ -76,8 +85,10 @@ function ratesPart(node: HoldfastNode): GuardedRates {
   const requiredLimit = createResponseLimit(node, { subject, timeoutMs: requiredTimeoutMs })
   /** Set after a timeout of `required`, so that calls do not pile up behind a store that hangs. */
   let stall: { readonly cause: unknown; retryAtMs: number } | undefined
+  /** Counts the answers to `required` calls. */
   let responses = 0
   let store: RateStore | undefined
+  /** Set after a failure of `optional`. `end` is the result of the calls that are not sent. */
   let failure: { readonly end: 'away' | 'overloaded'; retryAtMs: number } | undefined
 
   async function open(leftMs = openTimeoutMs): Promise<RateStore> {
@@ -132,6 +143,7 @@ function ratesPart(node: HoldfastNode): GuardedRates {
           return onFailure(error)
         }
       })
+      // A call that was shed during an outage has waited because of that outage.
       return result === 'shed' ? (failure?.end ?? result) : result
     } finally {
       end()
@@ -150,6 +162,7 @@ function ratesPart(node: HoldfastNode): GuardedRates {
       stall.retryAtMs = nowMs + outageRetryMs
     }
     const responsesBefore = responses
+    // `wasSent` is `false` if the store did not open. A timeout is then `not-applied`.
     function fail(cause: unknown, wasSent = true): never {
       if (signal.aborted || outcomeOf(cause) === 'invalid' || isStoreOverloaded(cause)) throw cause
       health.failed(cause)

@@ -12,6 +12,7 @@ interface HeldCall {
   start(): void
 }
 
+/** The calls of one key. It exists while a take runs or a call is held. A take of several keys is held in all their lines. */
 interface Line {
   readonly key: string
   /** Those that have started and not ended. */
@@ -30,7 +31,7 @@ const heldMsMax = 250
 export class KeyTurns {
   readonly #clock: Clock
   readonly #lines = new Map<string, Line>()
-  /** The lines whose first call may have become free. A list, because calls can end as they start. */
+  /** The lines whose first call may have become free. Calls can end as they start, so a work list replaces recursion. */
   readonly #toCheck = new Set<Line>()
   #isAdvancing = false
 

@@ -1,6 +1,10 @@
 /**
  * The calls of a node that wait for its rate store. Only a few batches' worth are given to the store at a time, because its own
  * queue is first in, first out. The rest wait here, where a flood delays neither other limiters nor other keys.
+ *
+ * A call passes two stages. `KeyTurns` keeps it behind the earlier changes of its keys. It then waits in a `FairQueue`, where
+ * each limiter has a lane, and so has each hot key. Equal takes of a hot key wait as one group, which `takeEqual` decides
+ * together.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { RateAnswer, RateAsk, RateStore } from '../../ports/rate-store.ts'
@@ -73,6 +77,7 @@ export function createRateQueue(node: HoldfastNode): RateQueue {
       for (const [index, caller] of callers.entries())
         caller(Array.isArray(answers) ? (answers[index] as RateAnswer) : answers)
     }
+    /** Once the call has started or was shed, later takes must form a new group. */
     function closeGroup(): void {
       if (group !== undefined) groups.delete(group)
       group = undefined
@@ -91,6 +96,7 @@ export function createRateQueue(node: HoldfastNode): RateQueue {
     }
     const key = hotKey ?? limiterOf(requests[0] as RateAsk)
     queue.offer(call, { key, deadlineMs: clock.monotonicMs() + waitMs })
+    // `offer` has cleared `group` if the call did not have to wait.
     if (group !== undefined) groups.set(group, callers)
   }
 

@@ -2,6 +2,10 @@
  * FIFO waiting for a rate limit within one process. Only the first waiter of a key queries the store, so waiters do not
  * compete for the same tokens. It takes for as many of those behind it as the last answer had room for. A waiter that gives up
  * has consumed nothing.
+ *
+ * A `FairQueue` with one slot for each key keeps the order and the bounds. The waiter in the slot is the first of its `Line`,
+ * and `serve` makes the requests for that line. A waiter that ends leaves the queue, which at once makes the next one `first`.
+ * So `line.first` can change during any `await`, and whenever a waiter is resolved or rejected.
  */
 
 import { CancelledError, LimitExceededError } from '../../errors/errors.ts'
@@ -53,11 +57,15 @@ interface Waiter extends Wait {
 }
 
 interface Line {
+  /** The waiter that has the key's slot, or had it last. */
   first: Ticket<Waiter> | undefined
   readonly wakes: Notifier
   /** The limit has refused the first waiter, which now sleeps. */
   isHeldUp: boolean
-  /** Their time ran out during a request. They stay only if its answer has room for them. */
+  /**
+   * Waiters whose time ran out during a request. They stay only if its answer has room for them, so a short `waitMs` still
+   * gets a try.
+   */
   readonly overdue: Set<Waiter>
 }
 
@@ -102,19 +110,29 @@ export function createWaitQueues(
 
   /** Runs until the key has no waiter. It never rejects. */
   async function serve(key: string, line: Line): Promise<void> {
-    for (let room = 0; line.first?.state === 'running'; ) {
+    // The cost that the limit probably allows. It is unknown at first, so the first request is for one waiter.
+    let room = 0
+    while (line.first?.state === 'running') {
       const waiters = fitting(line.first, Math.min(room, limit.capacityOf(line.first.item.rate)))
       const [first] = waiters
       try {
         line.wakes.clear()
         const costs = waiters.map(({ cost }) => cost)
         const answer = await limit.take(key, costs, first.rate, first.endMs - clock.monotonicMs())
+        if (answer.allowed) {
+          room = answer.remaining
+          grant(key, waiters, answer.counted)
+          // An answer that the store has not counted says nothing about the room.
+          if (answer.counted) endOverdue(key, line, room, answer.retryAfterMs)
+          continue
+        }
         // A group that was refused competes with other processes, so the next one leaves them a part.
-        room = answer.allowed ? answer.remaining : Math.min(answer.remaining, sum(costs)) / 2
-        if (answer.allowed) grant(key, waiters, answer.counted)
-        else if (waiters.length > 1) continue
-        if (answer.counted || !answer.allowed) endOverdue(key, line, room, answer.retryAfterMs)
-        if (answer.allowed || first.hasEnded) continue
+        room = Math.min(answer.remaining, sum(costs)) / 2
+        // A smaller group may still fit, so only the refusal of a single waiter causes a pause.
+        if (waiters.length > 1) continue
+        endOverdue(key, line, room, answer.retryAfterMs)
+        if (first.hasEnded) continue
+
         const pauseMs = Math.max(1, answer.retryAfterMs)
         if (clock.monotonicMs() + pauseMs > first.endMs) throw waitExceededError(key, pauseMs)
         line.isHeldUp = true
@@ -128,6 +146,7 @@ export function createWaitQueues(
     lines.delete(key)
   }
 
+  /** The cost of a waiter that gave up during the request is refunded. */
   function grant(key: string, waiters: readonly Waiter[], isCounted: boolean): void {
     for (const waiter of waiters) {
       if (!waiter.hasEnded) waiter.resolve()
@@ -155,8 +174,8 @@ export function createWaitQueues(
       }
       function expire(): void {
         const line = lines.get(key)
-        if (line === undefined || (line.isHeldUp && line.first?.item !== waiter))
-          waiter.reject(waitExceededError(key, 0))
+        const isBehindSleeper = line?.isHeldUp === true && line.first?.item !== waiter
+        if (line === undefined || isBehindSleeper) waiter.reject(waitExceededError(key, 0))
         else line.overdue.add(waiter)
       }
       const waiter: Waiter = {
@@ -178,6 +197,7 @@ export function createWaitQueues(
         signal && onAbort(signal, () => waiter.reject(cancelledError(signal))),
       ]
       ticket = queue.offer(waiter, { key })
+      // It can end inside `offer`, before `end` knows its ticket.
       if (waiter.hasEnded) queue.leave(ticket)
     })
   }
@@ -209,6 +229,7 @@ function fitting(first: Ticket<Waiter>, room: number): [Waiter, ...Waiter[]] {
 const isSameRate = (one: Rate | undefined, other: Rate | undefined): boolean =>
   one === other || JSON.stringify(one?.rule) === JSON.stringify(other?.rule)
 
+/** Rejects the overdue waiters, except those that the next request will include. */
 function endOverdue(key: string, { first, overdue }: Line, room: number, retryMs: number): void {
   if (overdue.size === 0 || first === undefined) return
   const next = new Set(first.item.cost <= room && retryMs === 0 ? fitting(first, room) : [])

@@ -1,6 +1,10 @@
 /**
  * One timer for many deadlines, such as the heartbeats and timeouts of all work in flight. Most work ends long before its
  * deadline, so a timer is set only for the earliest one.
+ *
+ * The deadlines are in a list in the order of `add`. The timer is never later than the earliest one, but may be earlier:
+ * removing or postponing a deadline leaves it alone, and it then fires for nothing. Each time it fires, it scans the list. If
+ * the deadlines are fixed and in order, the scan stops at the first that is not due.
  */
 import type { Clock, Timer, Timers } from '../clock.ts'
 import { withoutContext } from './continuation.ts'
@@ -51,13 +55,14 @@ export function createDeadlines(
   timers: Timers,
   { keepsAlive = false, areFixed = false }: DeadlinesOptions = {},
 ): Deadlines {
-  // A circular linked list, newest first. An entry removed from a Set would survive the next garbage collection, with
-  // everything that it references.
+  // A circular linked list: `sentinel.after` is the newest entry, and `sentinel.before` the oldest. An entry removed from a
+  // Set would survive the next garbage collection, with everything that it references.
   const sentinel = createDeadline(Number.NEGATIVE_INFINITY, () => {})
   sentinel.before = sentinel
   sentinel.after = sentinel
   let timer: Timer | undefined
   let timerAtMs = Number.POSITIVE_INFINITY
+  /** No entry is due before an older one. It is only ever true of fixed deadlines. */
   let isSorted = areFixed
   let isReleaseScheduled = false
   let timesEmptied = 0
@@ -91,6 +96,7 @@ export function createDeadlines(
     return areFixed ? entries : entries.reverse()
   }
 
+  /** A full scan also finds out whether the list is sorted again. */
   function earliestMs(): number {
     if (isSorted && sentinel.before !== sentinel) return (sentinel.before as Deadline).atMs
     let atMs = Number.POSITIVE_INFINITY
@@ -111,6 +117,7 @@ export function createDeadlines(
     timerAtMs = Number.POSITIVE_INFINITY
     const nowMs = clock.monotonicMs()
     for (const entry of findDue(nowMs)) {
+      // An earlier callback may have postponed or removed this entry.
       if (entry.atMs <= nowMs && entry.before !== undefined) entry.reached(nowMs)
     }
     const nextMs = earliestMs()
@@ -123,6 +130,10 @@ export function createDeadlines(
     if (sentinel.after === sentinel) cancelTimer()
   }
 
+  /**
+   * The timer of an empty list must not keep the process alive. A busy list only marks it as background, which is cheaper than
+   * a new timer for each call.
+   */
   function removeAndRelease(deadline: Deadline): void {
     remove(deadline)
     if (sentinel.after !== sentinel) return

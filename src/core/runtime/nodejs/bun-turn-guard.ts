@@ -13,19 +13,26 @@ const event = 'unhandledRejection'
 
 export function createBunTurnGuard(): (listener: TurnListener) => () => void {
   if (bypassesListeners()) return () => () => {}
+  /** The marker promises that Bun has not reported yet, each with what to do when it does. */
   const markers = new Map<unknown, () => void>()
   /** Markers cannot delimit a shared turn. The async context cannot replace them, because `then` and `Promise.all` lose it. */
   const context = new AsyncLocalStorage<TurnListener | undefined>()
   /** The turns whose end has not been reported. */
   const open = new Set<{ readonly sharedBy: TurnListener | undefined }>()
+  /** The exclusive turn between whose markers Bun is reporting now. */
   let reporting: TurnListener | undefined
   let restore = (): void => {}
 
   const mark = (onReported: () => void) => markers.set(Promise.reject('holdfast turn'), onReported)
 
+  /** Gives a reported rejection to its turn. Returns `false` if it is the application's. */
   function take(reason: unknown, promise: object): boolean {
-    markers.get(promise)?.()
-    if (markers.delete(promise)) return true
+    const onReported = markers.get(promise)
+    if (onReported !== undefined) {
+      onReported()
+      markers.delete(promise)
+      return true
+    }
     const owner =
       reporting ?? [...open].find(({ sharedBy }) => sharedBy === context.getStore())?.sharedBy
     if (owner === undefined) return false
@@ -57,7 +64,8 @@ export function createBunTurnGuard(): (listener: TurnListener) => () => void {
       endExclusive?.()
       mark(() => {
         reporting = undefined
-        if (open.delete(turn) && open.size === 0) restore()
+        const wasOpen = open.delete(turn)
+        if (wasOpen && open.size === 0) restore()
       })
     }
   }

@@ -141,15 +141,24 @@ async function* gunzip(
   yield* pipeline(compressed, zlib.createGunzip(options), () => {})
 }
 
+/**
+ * An open file. A write that is about to be synced goes through a second descriptor with `O_DSYNC`, which saves a system call
+ * and a trip through the thread pool. The `sync` that follows then has nothing to do.
+ *
+ * `O_DSYNC` covers only its own bytes, so that shortcut is safe only if all earlier changes are durable. Changes are numbered
+ * to know that: the file is clean when `syncedChanges` equals `changes`.
+ */
 function diskFile(path: string, handle: FileHandle): DiskFile {
   let syncFailure: OutcomeUnknownError | undefined
   let closing: Promise<void> | undefined
-  /** The same file with `O_DSYNC`, which saves a system call and a trip through the thread pool for each sync. */
-  let syncing: Promise<FileHandle | undefined> | undefined
-  /** Counts the writes and truncations that have begun. An earlier process may have left unsynced ones. */
+  /** The descriptor with `O_DSYNC`, opened on first use. */
+  let dsyncHandle: Promise<FileHandle | undefined> | undefined
+  /** Counts the writes and truncations that have begun. It starts at 1, because an earlier process may have left unsynced ones. */
   let changes = 1
   let changesUnderWay = 0
+  /** All changes up to this number are durable. */
   let syncedChanges = 0
+  /** A write with `O_DSYNC` has done the work of the next `sync`. */
   let isSyncDone = false
 
   async function writeAt(
@@ -158,12 +167,12 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
     hints?: { readonly syncsNext: boolean },
   ): Promise<void> {
     requireRange('position', position, Number.MAX_SAFE_INTEGER)
-    // `O_DSYNC` covers only its own bytes, so everything else must be durable already.
-    const maySync = hasSyncedWrites && hints?.syncsNext && syncedChanges === changes && !closing
+    const isClean = syncedChanges === changes
+    const maySync = hasSyncedWrites && hints?.syncsNext && isClean && !closing
     const change = beginChange()
     try {
-      if (maySync) syncing ??= reopenSyncing(handle)
-      const target = maySync ? await syncing : undefined
+      if (maySync) dsyncHandle ??= reopenSyncing(handle)
+      const target = maySync ? await dsyncHandle : undefined
       if (target === undefined) return await writeAll(handle, path, position, bytes)
       await writeAll(target, path, position, bytes).catch(failSyncedWrite)
       syncedChanges = change
@@ -212,6 +221,7 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
       const isDone = isSyncDone && syncedChanges === changes
       isSyncDone = false
       if (isDone) return
+      // A change that is still under way may reach the kernel after this sync, so the file does not count as clean then.
       const covered = changesUnderWay === 0 ? changes : 0
       try {
         await handle.datasync()
@@ -234,7 +244,7 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
       return (await withDiskErrors(`stat ${path}`, handle.stat())).size
     },
     close() {
-      closing ??= Promise.resolve(syncing)
+      closing ??= Promise.resolve(dsyncHandle)
         .then((second) => second?.close())
         .finally(() => handle.close())
       return closing

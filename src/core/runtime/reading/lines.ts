@@ -72,14 +72,23 @@ export function nextLineStart(bytes: Uint8Array, from = 0): number {
   return -1
 }
 
+/** For encodings in which a line end is one byte that occurs in no other character. */
 function narrowBlocks(encoding: Encoding, bytesMax: number): LineDecoder {
   const decode = blockDecode(encoding)
   const step = Math.min(blockBytes, bytesMax)
+  /**
+   * The start of the line that has not ended yet. It is dropped once that line is too long, while `partialBytes` keeps
+   * counting.
+   */
   let partial: Uint8Array[] = []
   let partialBytes = 0
   /** A carriage return at the end of the bytes waits for its line feed. */
   let waiting: Uint8Array | undefined
 
+  /**
+   * Counts more bytes of the current line, and reports it when it passes the limit. @returns whether it is still within the
+   * limit.
+   */
   function extend(length: number, output: Line[]): boolean {
     if (partialBytes <= bytesMax && partialBytes + length > bytesMax) {
       const reason = `the line has more than ${bytesMax} bytes; expected at most that many`
@@ -90,18 +99,24 @@ function narrowBlocks(encoding: Encoding, bytesMax: number): LineDecoder {
     return partialBytes <= bytesMax
   }
 
+  /** `bytes` is no longer than the limit, so only its first line, which continues `partial`, can be too long. */
   function split(bytes: Uint8Array, output: Line[]): void {
-    const end = bytes.lastIndexOf(lineFeed) + 1
-    const last = end + bytes.subarray(end).lastIndexOf(carriageReturn) + 1
-    if (last > 0) {
-      const second = nextLineStart(bytes)
-      const isPair = bytes[second - 1] === lineFeed && bytes[second - 2] === carriageReturn
-      const from = extend(second - (isPair ? 2 : 1), output) ? 0 : second
-      decode(concatBytes([...partial, bytes.subarray(from, last)]), output)
+    const afterLastFeed = bytes.lastIndexOf(lineFeed) + 1
+    const restStart = afterLastFeed + bytes.subarray(afterLastFeed).lastIndexOf(carriageReturn) + 1
+    if (restStart > 0) {
+      const secondStart = nextLineStart(bytes)
+      const isPair =
+        bytes[secondStart - 1] === lineFeed && bytes[secondStart - 2] === carriageReturn
+      const firstFits = extend(secondStart - (isPair ? 2 : 1), output)
+      decode(
+        concatBytes([...partial, bytes.subarray(firstFits ? 0 : secondStart, restStart)]),
+        output,
+      )
       partial = []
       partialBytes = 0
     }
-    if (extend(bytes.length - last, output)) partial.push(new Uint8Array(bytes.subarray(last)))
+    const restFits = extend(bytes.length - restStart, output)
+    if (restFits) partial.push(new Uint8Array(bytes.subarray(restStart)))
   }
 
   return {
@@ -128,6 +143,7 @@ function narrowBlocks(encoding: Encoding, bytesMax: number): LineDecoder {
   }
 }
 
+/** Decodes a block of lines at once. Only if that fails does it go line by line, to keep the good ones. */
 function blockDecode(encoding: Encoding): (bytes: Uint8Array, output: Line[]) => void {
   const decode = strictDecode(encoding)
   const unreadable = new UnreadableLine('encoding', `the line is not ${describeEncoding(encoding)}`)

@@ -36,7 +36,8 @@ export function parseJson(text: string, options: JsonOptions = {}): unknown {
   const { bigIntegers = 'bigint', depthMax = jsonDepthMax } = options
   if (text.length > depthMax) requireDepth(text, depthMax)
   if (bigIntegers === 'number' || !longNumber.test(text)) return JSON.parse(text)
-  // A string holds NUL only as this escape, so no string of the text starts with a longer run of it.
+  // Big integers pass through `JSON.parse` as strings behind a marker of NULs. A string holds NUL only as this escape, so a
+  // run that is longer than any in the text starts no string of the user's.
   let run = 1
   for (const [match] of text.matchAll(/(?:\\u0000)+/g)) run = Math.max(run, match.length / 6 + 1)
   const quoted = withQuotedIntegers(text, bigIntegers === 'bigint' ? '\\u0000'.repeat(run) : '')

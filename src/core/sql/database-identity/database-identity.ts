@@ -71,6 +71,7 @@ export interface DatabaseIdentity {
 
 interface Place {
   readonly location: string
+  /** It is a replica or one of several primaries, so a location that differs only in its server proves nothing. */
   readonly sharesWrites: boolean
 }
 
@@ -94,16 +95,24 @@ export function createDatabaseIdentity(
 ): DatabaseIdentity {
   const { clock, timers } = node.runtime
   let database: DatabaseStore | undefined
+  /** Where the node's own database was at the last read. */
   let own: Place | undefined = location ? { location, sharesWrites: false } : undefined
   /** Set while the node's stores are refused because of a move. */
   let moved: unknown
-  /** The last read, and the one that has not started yet. Only a read that starts after a write says anything about it. */
+  /** Reads of `own` run one after the other. This is the last in line, and resolves with whether it succeeded. */
   let reading = Promise.resolve(false)
+  /**
+   * The read that has not started yet. Writes share it, because only a read that starts after a write says anything about it.
+   */
   let nextRead: Promise<boolean> | undefined
+  /** Before this time, writes do not wait for a read, because a recent wait was in vain. */
   let waitsFromMs = 0
   /** Until when other locations are accepted. */
   const accepted = new Map<string, number>()
-  /** Those that differed from `own` in a read for which their write had not waited. */
+  /**
+   * Locations that a read found to be another database after their write had stopped waiting. A later write there counts as
+   * elsewhere even without a fresh read.
+   */
   const others = new Set<string>()
   let warnsFromMs = 0
   if (own !== undefined) open().then(remember, () => {})
@@ -172,45 +181,66 @@ export function createDatabaseIdentity(
     })
   }
 
-  /** @param isCurrent `own` was read after the write. */
+  /**
+   * Accepts or refuses a write that the fast path of `require` has not accepted.
+   * @param isCurrent `own` was read after the write.
+   */
   function decide(tx: Transaction, write: LocatedWrite, isCurrent: boolean): void | Promise<void> {
     const found = write.location
-    if (moved === undefined && isAccepted(found)) return
-    const isOther =
-      (isCurrent || others.has(found)) && own !== undefined && !mayBeReplicaOf(own, found)
-    const evidence = isOther && own ? write.isServed?.(own.location) : write.isPlausible?.()
-    let refusal = moved ?? (isOther && evidence === undefined ? write.refusal() : undefined)
+    if (moved !== undefined) return refuse(tx, write, moved)
+    if (isAccepted(found)) return
+    const isCompared = isCurrent || others.has(found)
+    const ownPlace = own
+    const isElsewhere = isCompared && ownPlace !== undefined && !mayBeReplicaOf(ownPlace, found)
+
     function accept(): void {
       if (accepted.size >= locationsMax) accepted.clear()
       accepted.set(found, clock.monotonicMs() + rememberMs)
-      if (!isCurrent && !isOther) compareLater(found)
+      if (!isCurrent && !isElsewhere) compareLater(found)
     }
-    if (refusal === undefined && evidence === undefined) return accept()
-    function* check(): TransactionPart<void> {
-      if (refusal === undefined && evidence !== undefined && (yield* evidence)) return accept()
-      refusal ??= write.refusal()
-      if (write.undo) yield* write.undo()
-      throw refusal
-    }
-    function fail(error: unknown): void | Promise<void> {
-      if (refusal !== undefined || !hasErrorCode(error, mysqlAccessDenied)) throw refusal ?? error
-      if (isOther) {
-        // The write is elsewhere, and nothing shows that a process reads it.
-        refusal = write.refusal()
-        return runCheck()
-      }
+
+    // A write that is elsewhere needs evidence in its favour. Any other is accepted unless the evidence is against it.
+    const evidence = isElsewhere ? write.isServed?.(ownPlace.location) : write.isPlausible?.()
+    if (evidence === undefined) return isElsewhere ? refuse(tx, write, write.refusal()) : accept()
+    const onEvidenceFailed = (error: unknown): void | Promise<void> => {
+      if (!hasErrorCode(error, mysqlAccessDenied)) throw error
+      // The account may not read the evidence, so nothing shows that a process reads the write.
+      if (isElsewhere) return refuse(tx, write, write.refusal())
       warn(error)
       accept()
     }
-    function runCheck(): void | Promise<void> {
-      try {
-        const checking: unknown = join(tx, check, node.databaseSchema)
-        if (checking instanceof Promise) return checking.catch(fail)
-      } catch (error) {
-        return fail(error)
-      }
+    // One part reads the evidence and undoes the write, because each joined part pays for a check of its transaction.
+    let refusal: unknown
+    function* weigh(isFine: TransactionPart<boolean>): TransactionPart<void> {
+      if (yield* isFine) return accept()
+      refusal = write.refusal()
+      yield* undoAndThrow(write, refusal)
     }
-    return runCheck()
+    return runInTransaction(tx, weigh(evidence), (error) => {
+      if (refusal !== undefined) throw refusal
+      return onEvidenceFailed(error)
+    })
+  }
+
+  /** Throws `refusal` even if the undo fails, because the caller needs the reason more than that failure. */
+  function refuse(tx: Transaction, write: LocatedWrite, refusal: unknown): void | Promise<void> {
+    return runInTransaction(tx, undoAndThrow(write, refusal), () => {
+      throw refusal
+    })
+  }
+
+  /** Stays synchronous if the transaction is, so that an error still reaches the caller before its commit. */
+  function runInTransaction(
+    tx: Transaction,
+    part: TransactionPart<void>,
+    onError: (error: unknown) => void | Promise<void>,
+  ): void | Promise<void> {
+    try {
+      const running: unknown = join(tx, () => part, node.databaseSchema)
+      if (running instanceof Promise) return running.catch(onError)
+    } catch (error) {
+      return onError(error)
+    }
   }
 
   return {
@@ -237,6 +267,11 @@ export function createDatabaseIdentity(
       )
     },
   }
+}
+
+function* undoAndThrow(write: LocatedWrite, refusal: unknown): TransactionPart<void> {
+  if (write.undo) yield* write.undo()
+  throw refusal
 }
 
 const mysqlAccessDenied = /^1142$/

@@ -1,5 +1,9 @@
 /**
  * Finds the connection under a transaction, and ways to a second connection to the same server.
+ *
+ * A statement that waits for a row blocks its own connection, so only a second one can find and end the blocker. No client has
+ * an API for this, so the functions here recognise each one by its shape: a connection of mysql2 has `promise`, and one of pg
+ * has `escapeLiteral`.
  */
 
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
@@ -14,6 +18,7 @@ import { statementRunner } from '../join/statement-runner.ts'
 import { guardKyselyOnPg } from './kysely-pg.ts'
 import type { RowHolder } from './types.ts'
 
+/** Runs a statement without values on MySQL, and returns its rows. */
 export interface Ask {
   (text: string): Promise<ReturnType<typeof rowsOf>>
   /** The connection has had no earlier transaction. */
@@ -24,7 +29,7 @@ export type SecondConnection<Session = Ask> = (
   work: (session: Session) => Promise<void>,
 ) => Promise<unknown>
 
-/** Those of pg, mysql2, Drizzle, TypeORM and Sequelize. */
+/** The connection of pg or mysql2: the transaction itself, or that under a transaction of Drizzle, TypeORM or Sequelize. */
 function connectionOf(tx: unknown): unknown {
   const { session, queryRunner = tx } = Object(tx)
   const client = session?.client ?? queryRunner?.databaseConnection ?? tx
@@ -64,7 +69,7 @@ export function surviveUnderKysely(tx: unknown): Promise<boolean> | undefined {
 const connectionUnder = async (handle: unknown): Promise<unknown> =>
   connectionOf(isKnex(handle) ? await Object(handle.client).acquireConnection() : handle)
 
-/** In the order of `secondConnections`. */
+/** As `secondConnections`, for Postgres. */
 export async function secondPostgresConnections(
   tx: unknown,
   holder: RowHolder,
@@ -107,7 +112,10 @@ function copyOfPg(original: object): SecondConnection<Run> {
   }
 }
 
-/** The best comes first. A pool may have no free connection, and the node's database may be another server. */
+/**
+ * The ways to a second connection on MySQL, the best first: a copy of the transaction's connection, then the application's
+ * pool, which may have none free, and last the node's database, which may be another server.
+ */
 export async function secondConnections(
   tx: unknown,
   holder: RowHolder,
@@ -153,6 +161,7 @@ async function readUncommitted(ask: Ask, work: (ask: Ask) => Promise<void>): Pro
 /** Connects with the settings of a connection of mysql2, outside its pool. */
 function copyOf(original: object): SecondConnection {
   let { constructor: Connection, config } = Object(original)
+  // A pooled connection is of a subclass that needs a pool.
   while (hasMethods(Connection.prototype, 'release')) Connection = Object.getPrototypeOf(Connection)
   return async (work) => {
     const settings = Object.getOwnPropertyDescriptors(config)

@@ -1,6 +1,10 @@
 /**
- * The SQL for leased rows on Postgres. An uncommitted row is invisible, so a transaction marks itself with advisory locks,
- * which every role can read in `pg_locks` and which end with the transaction. Their keys are a format between releases.
+ * The SQL for leased rows on Postgres. A waiter must learn which transaction has a row, and under which fencing token. An
+ * uncommitted row is invisible, so a transaction marks itself with advisory locks, which every role can read in `pg_locks` and
+ * which end with the transaction. The gate is the advisory lock that stands for the row: a statement can try it without
+ * waiting, which an insert cannot do with the row itself.
+ *
+ * The keys are a format between releases. `hash 0` to `hash 3` are the first 32-bit words of the SHA-256 of the row's key.
  *
  *   gate      exclusive   (hash 0, hash 1 ^ table)              taken before the row
  *   token     shared      (hash 2, high), (hash 3, low)         the halves of the token
@@ -15,6 +19,10 @@ import { sha256Hex } from '../../runtime/sha256.ts'
 import type { LeasedRow, LeasedStatement } from './types.ts'
 
 const markedKey = 0x68667200
+const marks = { marked: markedKey, overflow: markedKey + 1, reconnect: markedKey + 2 } as const
+type Mark = keyof typeof marks
+/** The words of the digest under which the halves of the token are locked. */
+const tokenWords = { high: 2, low: 3 } as const
 /** Advisory locks share a table that is sized for 64 locks in each transaction. */
 export const markedRowsMax = 16
 /** postgres.js names every session, with its own name or the user's. */
@@ -53,23 +61,32 @@ const share = (keys: string): string => `pg_try_advisory_xact_lock_shared(${keys
 const gateKey = ({ table }: LeasedRow, digest: DataView, bind: Bind): string =>
   `int8xor(${bind(digest.getBigInt64(0))}::bigint, '${table}'::regclass::bigint)`
 
-/** Marks the transaction, and is true if it has the gate or needs none. Every fence plans this, so keep it small. */
+/**
+ * Marks the transaction, and is true if it has the gate or needs none. Every fence plans this, so keep it small.
+ *
+ * Only `CASE` fixes the order of evaluation, so the steps are its branches. The first sets the reconnect mark, and falls
+ * through unless that fails. The second counts the row, and takes no gate beyond `markedRowsMax`. The third publishes the
+ * token before it tries the gate, so a gate is never seen without its token.
+ */
 function tryGate(row: LeasedRow, reconnects: boolean | undefined, bind: Bind): string {
   const { table, token } = row
   const digest = digestOf(row)
-  const mark = (offset: number): string => share(`${markedKey + offset}, '${table}'::regclass::int`)
+  const mark = (name: Mark): string => share(`${marks[name]}, '${table}'::regclass::int`)
   const markHalf = (index: number, bits: bigint): string =>
     share(`${bind((BigInt(digest.getInt32(4 * index)) << 32n) | BigInt.asUintN(32, bits))}::bigint`)
   const markToken =
-    token === undefined ? '' : ` AND ${markHalf(2, token >> 32n)} AND ${markHalf(3, token)}`
+    token === undefined
+      ? ''
+      : ` AND ${markHalf(tokenWords.high, token >> 32n)} AND ${markHalf(tokenWords.low, token)}`
   const mayReconnect = reconnects ?? mayBePostgresJs("current_setting('application_name')")
   const markClient = mayReconnect
-    ? `WHEN CASE WHEN ${mayReconnect} THEN NOT ${mark(2)} END THEN false`
+    ? `WHEN CASE WHEN ${mayReconnect} THEN NOT ${mark('reconnect')} END THEN false`
     : ''
-  return `CASE ${markClient} WHEN ${isOverflow(countRow)} THEN ${mark(1)}
-    WHEN ${mark(0)}${markToken} THEN pg_try_advisory_xact_lock(${gateKey(row, digest, bind)}) ELSE false END`
+  return `CASE ${markClient} WHEN ${isOverflow(countRow)} THEN ${mark('overflow')}
+    WHEN ${mark('marked')}${markToken} THEN pg_try_advisory_xact_lock(${gateKey(row, digest, bind)}) ELSE false END`
 }
 
+/** Expressions about one row. Most are functions, because each use binds its values again, in the order of the text. */
 function fragments(row: LeasedRow, bind: Bind) {
   const { table, key } = row
   const digest = digestOf(row)
@@ -77,7 +94,7 @@ function fragments(row: LeasedRow, bind: Bind) {
   const oid = `'${table}'::regclass::oid`
   const isAdvisory = (first: string, second = 'objid'): string =>
     `(locktype = 'advisory' AND granted AND classid = (${first})::oid AND objid = (${second})::oid)`
-  const isMarked = (offset: number) => `bool_or(${isAdvisory(`${markedKey + offset}`, oid)})`
+  const isMarked = (name: Mark) => `bool_or(${isAdvisory(`${marks[name]}`, oid)})`
   return {
     oid,
     gate: () => gateKey(row, digest, bind),
@@ -86,7 +103,7 @@ function fragments(row: LeasedRow, bind: Bind) {
     isMarked,
     /** An aggregate over the locks of one transaction: it may have locked a row of the table without its gate. */
     isUnmarked: `(bool_or(relation = ${oid} AND mode IN ('RowShareLock', 'RowExclusiveLock'))
-      AND bool_or(locktype = 'transactionid') AND (NOT ${isMarked(0)} OR ${isMarked(1)}))`,
+      AND bool_or(locktype = 'transactionid') AND (NOT ${isMarked('marked')} OR ${isMarked('overflow')}))`,
     fromRow: () =>
       `FROM ${table} WHERE ${Object.entries(key)
         .map(([column, value]) => `${column} = ${bind(value)}`)
@@ -149,19 +166,25 @@ export interface LockState {
   readonly sessions: readonly LockSession[] | null
 }
 
+/** Another transaction that has the row's gate, or may have the row without it. */
 export interface LockSession {
   /** `null` for a prepared transaction. */
   readonly pid: number | null
+  /** Its virtual transaction id. */
   readonly id: string
   readonly about: string
   readonly hasGate: boolean
+  /** It has locked or changed the committed version of the row. */
   readonly hasRow: boolean | null
+  /** It has run a write on the row's table. */
   readonly hasWritten: boolean | null
+  /** The halves of its token. */
   readonly high: number | null
   readonly low: number | null
   readonly ageMs: number | null
   readonly idleMs: number | null
   readonly reconnects: boolean | null
+  /** The current role may terminate its session. */
   readonly mayEnd: boolean | null
 }
 
@@ -193,8 +216,8 @@ export function selectLockState(row: LeasedRow): PartStatement {
           SELECT pid, virtualtransaction AS id, bool_or(${sql.isGate()}) AS "hasGate",
             bool_or(granted AND transactionid = (SELECT xmax ${sql.fromRow()})) AS "hasRow",
             bool_or(relation = ${sql.oid} AND mode = 'RowExclusiveLock') AS "hasWritten",
-            ${sql.tokenHalf(2)} AS high, ${sql.tokenHalf(3)} AS low, ${sql.isUnmarked} AS unmarked,
-            ${sql.isMarked(0)} AS marked, ${sql.isMarked(2)} AS "hasReconnectMark"
+            ${sql.tokenHalf(tokenWords.high)} AS high, ${sql.tokenHalf(tokenWords.low)} AS low, ${sql.isUnmarked} AS unmarked,
+            ${sql.isMarked('marked')} AS marked, ${sql.isMarked('reconnect')} AS "hasReconnectMark"
           ${othersLocks} GROUP BY pid, virtualtransaction
         ) AS locks LEFT JOIN pg_stat_activity USING (pid) WHERE "hasGate" OR unmarked
       ) AS found))::text AS state`

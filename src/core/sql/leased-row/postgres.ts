@@ -2,6 +2,10 @@
  * Waits for a leased row on Postgres, in short rounds on the transaction's own connection. It therefore works with every
  * client, with a pool of one connection, and behind PgBouncer. A transaction that has the row without its gate
  * blocks the statement instead, because looking for one beforehand would triple the cost of a free row.
+ *
+ * `lockOnPostgres` first sends the statement in a form that returns no row instead of waiting, which is the only round trip
+ * for a free row. Otherwise each round of `waitOnPostgres` waits briefly for the row, and then looks up who has it. `RowWait`
+ * decides whether that transaction is ended or reported. `postgres-locks.ts` has the SQL, and explains gates.
  */
 import { LeaseLostError } from '../../errors/errors.ts'
 import type { PartAnswer, PartStatement } from '../../ports/transaction.ts'
@@ -54,7 +58,9 @@ export async function lockOnPostgres(
   return watched(statement)
 }
 
-/** The blocked session is the one with the gate and this token. */
+/**
+ * If the statement blocks, a second connection looks for its blocker. It finds the blocked session by the gate and this token.
+ */
 function watchOnPostgres(
   tx: unknown,
   row: LeasedRow,
@@ -125,6 +131,7 @@ async function waitOnPostgres(
     const sessions = (state.sessions ?? []).filter(({ hasGate }) => hasGate || insert !== undefined)
     if (insert === undefined && sessions.length === 0) return
     requireCurrent(row, state)
+    // The strongest evidence comes first: the row's own lock, its gate, and last the only suspect or one that was seen to block.
     const session =
       sessions.find(({ hasRow }) => hasRow) ??
       sessions.find(({ hasGate }) => hasGate) ??
@@ -144,6 +151,7 @@ async function waitOnPostgres(
   }
 }
 
+/** A waiter whose lease has ended, or whose token is older than the committed one, must not end another transaction. */
 function requireCurrent({ name, token = 0n, holder }: LeasedRow, state: LockState): void {
   if (holder.isHeld() && BigInt(state.token ?? 0) <= token) return
   throw new LeaseLostError(
@@ -177,6 +185,7 @@ const tokenOf = ({ high, low }: LockSession): bigint | undefined =>
 function toBlocker(run: Run, row: LeasedRow, state: LockState, session: LockSession): Blocker {
   const { pid } = session
   const token = tokenOf(session)
+  // A transaction without a token may belong to the current holder, if that has committed its token already.
   const mayBeCurrent =
     token === undefined && state.token !== null && BigInt(state.token) >= (row.token ?? 0n)
   return {

@@ -23,7 +23,9 @@ export function reserveConnection(
   let session: DatabaseSession<unknown> | undefined
   /** A caller that times out leaves the queue, so an unresponsive server costs only one connection attempt. */
   const waitQueue = new Set<() => Promise<void>>()
+  /** `serve` is running. */
   let isBusy = false
+  /** Work has begun on the session and has not succeeded in time, so the session must not go back to the pool. */
   let isInUse = false
   let isClosed = false
 
@@ -52,6 +54,9 @@ export function reserveConnection(
     work: (query: RunQuery) => Promise<Result>,
   ): Promise<Result> {
     let isSettled = false
+    /**
+     * Runs the work when its turn has come. It resolves when the caller has a result or has timed out, and the next may start.
+     */
     let start = async (): Promise<void> => {}
     const pending: Promise<Result> = timeoutExecutor(runtime, { timeoutMs }).execute(
       () =>

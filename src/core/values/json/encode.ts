@@ -1,6 +1,11 @@
 /**
  * Turns a value into the text that `JSON.stringify` gives, and the annotations that restore it. Releases up to 0.6 read only
  * the text.
+ *
+ * Plain JSON goes straight to `JSON.stringify`. Any other value goes through the `Encoder`, which yields two results for each
+ * part: it returns the JSON, and leaves the annotation in its field `annotation`, to save an object for each part. An
+ * annotation is a kind's name if the JSON holds the whole value, as with a `Date`. It also has the content if JSON would lose
+ * it, as with a `Map`. For an object or a list, it has those of the members.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../errors/errors.ts'
@@ -214,6 +219,7 @@ class Encoder {
     throw this.#refusal(what, 'which would come back changed; use plain data, or the option codec')
   }
 
+  /** A value with a `toJSON`. */
   #converted(value: WithToJson, key: string | number): unknown {
     const result = value.toJSON(`${key}`)
     if (typeof result !== 'object' || result === null) return this.encode(result, key)
@@ -224,6 +230,7 @@ class Encoder {
     return json
   }
 
+  /** An instance without a `toJSON`. It is stored as its fields, unless they are not all of its content. */
   #fields(name: string, value: object): unknown {
     if (isBoxedPrimitive(name)) return this.encode(value.valueOf(), '')
     if (Array.isArray(value) || !hidesContent(name, value)) return this.#members(value)
@@ -232,6 +239,7 @@ class Encoder {
     throw this.#refusal(what, `whose content cannot be stored; ${advice}`)
   }
 
+  /** A built-in of `kinds.ts`. Its JSON stays what `JSON.stringify` gives, and the annotation has whatever that lacks. */
   #known(name: string, kind: Kind, value: object, key: string | number): unknown {
     const hasNumbers = ArrayBuffer.isView(value) && !/^(Big|DataView)/.test(name)
     const withoutMethod = hasNumbers ? value : {}
@@ -248,7 +256,7 @@ class Encoder {
     return json
   }
 
-  /** @returns `json`. */
+  /** Puts the value's content into the annotation, because `json` does not hold it. @returns `json`. */
   #withContent(name: string, value: unknown, json: unknown): unknown {
     const isHarmless = value === undefined || value === 0
     if (this.#options.isForOthers && !isHarmless) throw this.#loss(describe(name, value))

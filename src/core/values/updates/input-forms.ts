@@ -1,6 +1,14 @@
 /**
  * Turns a changed output of a schema back into an input. A schema cannot be inverted, so only what has changed is taken from
  * the output. The rest keeps its stored form, and no transform is applied to it twice.
+ *
+ * For example, a schema turns the stored `{ cents: 250, note: 'a' }` into `{ cents: 2.5, note: 'a' }`, and an update changes
+ * the note. Storing the output would divide the cents again at the next read. So the `Restorer` walks the changed value beside
+ * its `Origin`: a member that equals the earlier output gets the earlier input, and any other is stored as it is.
+ *
+ * Which input belongs to which output is a guess where the schema reorders, renames or adds members. `inputForms` yields one
+ * candidate for each combination of the guesses that mattered, and the caller takes one that reads back as the changed value.
+ * Equal values have the same `id` in their `Shape`.
  */
 import { pairElements } from './pairing.ts'
 import { build, isKeyed, isSequence, type Shape } from './shape.ts'
@@ -84,6 +92,10 @@ class Restorer {
     for (const origin of origins) this.#remember(origin)
   }
 
+  /**
+   * An edited copy of an object that was moved has neither its place nor its identity. So the first pass collects the strays
+   * and the outputs that are gone. If some of them pair up, a second pass restores those strays from their origins.
+   */
   restoreAll(changed: Shape, origins: readonly Origin[]): unknown {
     const restored = this.#restore(changed, origins)
     const gone = [...this.#byObject.values()].filter(({ output }) => !this.#kept.has(output))
@@ -200,17 +212,20 @@ class Restorer {
     for (const member of output.members.values()) this.#keepAll(member)
   }
 
+  /** Records that the result depends on this guess, so that its opposite is tried too. */
   #assume(name: keyof Guess): boolean {
     this.assumed.add(name)
     return this.#guess[name]
   }
 }
 
+/** Whether the schema has changed this member. */
 function isConverted({ input, output }: Origin, key: unknown): boolean {
   const member = output.members.get(key)
   return member !== undefined && input.members.has(key) && input.members.get(key)?.id !== member.id
 }
 
+/** Whether `changed` still has a member as the schema converted it, which is evidence that it comes from this origin. */
 const hasConvertedMember = (changed: Shape, origin: Origin): boolean =>
   [...changed.members].some(
     ([key, { id }]) => origin.output.members.get(key)?.id === id && isConverted(origin, key),

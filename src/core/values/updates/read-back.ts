@@ -1,5 +1,9 @@
 /**
  * Compares what an update asked for with what readers would get.
+ *
+ * No input may read back exactly as wanted, because a schema may round, sort or derive members. That is harmless where the
+ * user has changed them. `findDamage` looks for the two cases that are not: a change that is ignored, and an untouched member
+ * that the schema converts a second time.
  */
 import { type Origin, originsOfMember, strippedKeys } from './input-forms.ts'
 import { pairElements } from './pairing.ts'

@@ -1,6 +1,15 @@
 /**
  * One attempt to forward a request to an endpoint, in any version of HTTP. The client sees nothing until the response is known
  * to be valid. A short response is buffered until it is complete, so that a failure can still be retried.
+ *
+ * A subclass sends the request, and calls `receive` with the response's head and `complete` at its end. The response is then
+ * in one of three states:
+ *
+ *   declined    The caller would rather try another endpoint. The body is paused until it calls `commit` or `cancel`.
+ *   buffered    It is short, and collects in `#held`. It is sent at `complete`, or earlier at `commit`.
+ *   streaming   The head has been sent, and each chunk follows at once. A failure can now only cut the response off.
+ *
+ * `end` reports the result once, and frees the connection.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
@@ -51,6 +60,7 @@ export abstract class ForwardedRequest implements Forwarded {
   /** Set while a declined response waits for `commit` or `cancel`. An empty body ends although it is paused. */
   #declined: { complete?: () => void } | undefined
   #reader: ResponseReader | undefined
+  /** The head has been sent to the client. */
   #isResponding = false
   /** When the body last moved. `undefined` while it is paused, and once it is complete. */
   #movedMs: number | undefined
@@ -74,6 +84,7 @@ export abstract class ForwardedRequest implements Forwarded {
     this.release()
   }
 
+  /** Gives up the chance of a retry, and sends what is declined or buffered. @returns whether there was such a response. */
   commit(): boolean {
     const held = this.#held
     if (held === undefined || this.isOver) return false
@@ -97,6 +108,7 @@ export abstract class ForwardedRequest implements Forwarded {
     this.attempt.ended(end, cause)
   }
 
+  /** The client must not take a partial response for a whole one. gRPC can say so in trailers, and all others get a reset. */
   #cutOff(end: ForwardEnd): void {
     const { request, response } = this.downstream
     const type = this.#head?.headers['content-type'] ?? ''

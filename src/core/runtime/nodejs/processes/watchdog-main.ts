@@ -1,6 +1,9 @@
 /**
  * The watchdog process: it starts the children of its parent, and kills them when the parent is gone. The kernel closes
  * the channel however the parent dies. Because the watchdog starts them itself, no child is ever unknown to it.
+ *
+ * A child with `fence` may run only until the time of the last `fence` message, which the parent keeps renewing. So a parent
+ * that is frozen loses its children too.
  */
 import { spawn } from 'node:child_process'
 import type { Program } from '../../processes/child-processes.ts'
@@ -24,6 +27,7 @@ interface WatchedChild {
 }
 
 const children = new Map<number, WatchedChild>()
+/** The watchdog itself has had a signal, probably together with all other processes. */
 let wasSignalled = false
 let fenceAtMs = 0
 let fenceTimer: NodeJS.Timeout | undefined
@@ -54,6 +58,7 @@ async function run(id: number, program: Program): Promise<string> {
   }
   // A shell or npm exits at SIGTERM, while the program that it started still drains.
   const gone: Promise<string> = exited.then(async (how) => {
+    // Someone else has terminated the child, so the rest of its group gets the usual time to drain.
     if (!sent.has('SIGTERM') && (how === 'SIGTERM' || how === 'exit 143')) {
       // A service manager has signalled the others too.
       if (wasSignalled) sent.add('SIGTERM')

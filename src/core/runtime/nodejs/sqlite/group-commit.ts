@@ -78,8 +78,11 @@ export class GroupCommit {
   #queue: QueuedBatch[] = []
   #timer: NodeJS.Immediate | NodeJS.Timeout | undefined
   readonly #backoff = writeLockBackoff()
+  /** The connection's current `PRAGMA synchronous`, which is set only when it changes. */
   #synchronous = ''
+  /** Once set, every write fails with it. */
   #corruption: CorruptDataError | undefined
+  /** The connection may hold a lock or a transaction that cannot be ended, so nothing runs on it until it is replaced. */
   #needsReopen = false
   #savepointCommitsLeft = 0
   readonly #idleWaiters: (() => void)[] = []
@@ -198,6 +201,7 @@ export class GroupCommit {
 
   /** @returns how many batches were settled. Those that must be retried stay in the queue. */
   #runGroup(group: readonly QueuedBatch[]): number {
+    // Bare: without savepoints. A single batch needs none, because its transaction can be rolled back.
     const isBare = this.#savepointCommitsLeft === 0 || group.length === 1
     if (this.#savepointCommitsLeft > 0) this.#savepointCommitsLeft -= 1
     const { results, undone } = runTogether(this.#runner, group, isBare)

@@ -1,6 +1,10 @@
 /**
  * A `Database` whose transactions are those of the user's ORM. The ORM begins, commits and rolls back; this adds what
  * `Database` promises beyond that: outcomes, refusals and cancellation.
+ *
+ * `transact` calls the ORM, and the ORM calls `runWork`. ORMs wrap and replace errors, so the two share a `Progress`, and the
+ * ORM's own error counts only at the begin and the commit. `runWork` returns to commit, and throws `RollBack` for every other
+ * end.
  */
 
 import {
@@ -152,7 +156,9 @@ interface Progress<Result> {
   phase: 'begin' | 'work' | 'commit'
   /** Set once the work has ended. The ORM may replace the error by that of a failed rollback. */
   end?: { readonly result: Result } | { readonly error: unknown }
-  notes: readonly RefusalMarker[]
+  /** What a refusal must leave in the database. The rollback would erase it, so it is written in a second transaction. */
+  refusalMarkers: readonly RefusalMarker[]
+  /** On Postgres: notices a COMMIT or ROLLBACK that the work has sent itself. */
   commits?: CommitWatch
 }
 
@@ -162,7 +168,7 @@ async function transact<Result>(
   options: DatabaseTransactionOptions,
 ): Promise<Result> {
   const { signal } = options
-  const progress: Progress<Result> = { phase: 'begin', notes: [] }
+  const progress: Progress<Result> = { phase: 'begin', refusalMarkers: [] }
   const runTransaction = async (): Promise<void> => {
     try {
       await orm.run((tx) => runWork(orm, tx, work, options, progress), options)
@@ -179,10 +185,10 @@ async function transact<Result>(
       return new OutcomeUnknownError('aborted during its commit, which may have happened')
     return progress.commits?.hasEnded() ? endedByWorkError(signal?.reason) : cancelledError(signal)
   })
-  const { end = { error: cancelledError(signal) }, notes } = progress
-  if (notes.length > 0) {
+  const { end = { error: cancelledError(signal) }, refusalMarkers } = progress
+  if (refusalMarkers.length > 0) {
     const writeRefusals = async (tx: object): Promise<void> => {
-      for (const note of notes) await note.write(tx)
+      for (const marker of refusalMarkers) await marker.write(tx)
     }
     const isolation = orm.dialect === 'sqlite' ? {} : ({ isolation: 'read committed' } as const)
     await transact(orm, writeRefusals, { ...isolation, ...(signal && { signal }) })
@@ -202,6 +208,7 @@ async function runWork<Result>(
   try {
     const runner = statementRunner(tx) as AsyncRunner
     const check = await beginChecks(runner, readOnly)
+    // The check may run only once, because it releases a savepoint.
     let checkResult: Promise<unknown> | undefined
     if (orm.dialect === 'postgres') progress.commits = watchCommits(await clientOf(tx))
     progress.phase = 'work'
@@ -223,6 +230,7 @@ async function runWork<Result>(
     } catch (error) {
       progress.end = { error }
     }
+    // The work has thrown or refused. That is `not-applied` only if it has not ended the transaction itself.
     const failure = 'error' in progress.end ? progress.end.error : progress.end.result
     // After an abort, the check would wait for the running statement.
     const canCheck = !signal?.aborted && !isMysqlRollback(failure)
@@ -230,7 +238,7 @@ async function runWork<Result>(
     if (isGone || progress.commits?.hasEnded()) progress.end = { error: endedByWorkError(failure) }
     else if (isRefusal(failure)) {
       await refusals.claim(tx)
-      progress.notes = refusals.markers
+      progress.refusalMarkers = refusals.markers
     }
     throw new RollBack()
   } finally {

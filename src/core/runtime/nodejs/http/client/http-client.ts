@@ -1,5 +1,9 @@
 /**
  * The HTTP client on `node:http`, with the gateway's connection pool.
+ *
+ * A failure must say whether the server can have seen the request. So a `SentRequest` writes nothing of its body, and does not
+ * end the request, until the connection is known to be open or the server has sent `100 Continue`. It sets `isSent` at that
+ * moment. A pooled connection that closes earlier is replaced without a failure.
  */
 import { readSync } from 'node:fs'
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http'
@@ -49,11 +53,13 @@ export function nodeHttpClient(options: HttpClientOptions): HttpClient {
 
 class SentRequest implements Sending {
   isSent = false
+  /** An upload waits for the caller's next chunk, so a timeout now is not the server's fault. */
   isWaitingForCaller = false
   readonly #context: ClientContext
   readonly #address: string
   readonly #host: string
   readonly #request: OutgoingRequest
+  /** Cleared when it has been given the response or a failure, or the request is cancelled. It is called only once. */
   #listener: ResponseListener | undefined
   #outgoing: ClientRequest | undefined
   #body: ResponseBody | undefined
@@ -100,6 +106,7 @@ class SentRequest implements Sending {
     if (asksFirst) headers.push('expect', '100-continue')
     const outgoing = httpRequest({ agent, host: this.#address, method, path, headers })
     this.#outgoing = outgoing
+    // `#begin` may have replaced this attempt.
     const isWaiting = (): boolean => this.#outgoing === outgoing && this.#listener !== undefined
     const onClose = (cause?: Error): void => {
       // Once a response has begun, its body reports the end.
@@ -110,6 +117,7 @@ class SentRequest implements Sending {
     }
     const send = (): void => {
       if (this.isSent || !isWaiting() || outgoing.socket?.readyState !== 'open') return
+      // If the server has just closed the connection, a write would end with an unknown outcome. A GET can simply be repeated.
       const isAtRisk = outgoing.reusedSocket && !asksFirst && method !== 'GET'
       if (isAtRisk && hasClosed(outgoing.socket)) return void outgoing.destroy()
       this.isSent = true
@@ -125,6 +133,7 @@ class SentRequest implements Sending {
     else outgoing.on('socket', (socket: Socket) => socket.once(agent.connectEvent, send))
   }
 
+  /** A server that has never sent `100 Continue` may not know it, and gets the body after `continueMs` anyway. */
   #awaitContinue(outgoing: ClientRequest, send: () => void): void {
     const { agent, continuing, continueMs } = this.#context
     outgoing.once('continue', () => {
@@ -133,7 +142,10 @@ class SentRequest implements Sending {
       send()
     })
     if (continuing.has(this.#address)) return
-    const wait = () => setTimeout(() => continuing.has(this.#address) || send(), continueMs).unref()
+    const sendUnlessItContinues = (): void => {
+      if (!continuing.has(this.#address)) send()
+    }
+    const wait = () => setTimeout(sendUnlessItContinues, continueMs).unref()
     if (outgoing.reusedSocket) wait()
     else outgoing.on('socket', (socket: Socket) => socket.once(agent.connectEvent, wait))
   }
@@ -159,6 +171,7 @@ class SentRequest implements Sending {
       if (outgoing.destroyed) return
       this.isWaitingForCaller = true
     }
+    // Without `content-length` this is `NaN`, which passes both checks.
     if (Math.abs(leftBytes) > 0) throw new Error('its size differs from content-length')
     this.isWaitingForCaller = false
     outgoing.end()

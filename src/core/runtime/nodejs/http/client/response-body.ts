@@ -1,6 +1,13 @@
 /**
  * A response body as a web stream, with backpressure. A short body is read ahead, which frees its connection. While nobody
  * waits for a longer one, it keeps neither its stream nor the process alive, and is closed when the stream is collected.
+ *
+ * Callers often drop a response without reading it, and its connection must not leak. So a body has three stages:
+ *
+ * 1. After `open`, it holds the stream's controller strongly. Most bodies end here, within the turn of their headers.
+ * 2. `#watch` takes over a body that is still open. It starts the idle timer, and keeps only weak references, except while a
+ *    reader waits: nothing else may then refer to that reader.
+ * 3. `#end` runs once, whatever the cause, and frees or destroys the connection.
  */
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
@@ -29,19 +36,23 @@ export class ResponseBody {
   readonly #context: BodyContext
   readonly #outgoing: ClientRequest
   readonly #message: IncomingMessage
+  /** The message, or its decompressed form. */
   #source: Readable
   /** Set at first, and then only while a reader waits. */
-  #held: ReadableByteStreamController | undefined
+  #strongController: ReadableByteStreamController | undefined
   #weakController: WeakRef<ReadableByteStreamController> | undefined
   #weakStream: WeakRef<ReadableStream> | undefined
+  /** A reader waits for the next chunk. Only then is a silence the server's fault. */
   #isAwaited = false
   #awaitedSinceMs = 0
   #isOver = false
   #hasBytes = false
   #idle: NodeJS.Timeout | undefined
   #listener: BodyListener | undefined
+  /** Sees the bytes on their way, for the listener. */
   #reader: ResponseReader | undefined
   #unsubscribe: (() => void) | undefined
+  /** Set while the client withholds the response from its caller, so that a short body that fails can still fail the request. */
   #hold: { readonly ms: number; done(failure?: Error): void; timer?: NodeJS.Timeout } | undefined
 
   constructor(context: BodyContext, outgoing: ClientRequest, message: IncomingMessage) {
@@ -56,7 +67,7 @@ export class ResponseBody {
   }
 
   get #controller(): ReadableByteStreamController | undefined {
-    return this.#held ?? this.#weakController?.deref()
+    return this.#strongController ?? this.#weakController?.deref()
   }
 
   open(signal: AbortSignal | undefined): ReadableStream | null {
@@ -72,7 +83,7 @@ export class ResponseBody {
     const stream = new ReadableStream({
       type: 'bytes',
       start: (controller) => {
-        this.#held = controller
+        this.#strongController = controller
       },
       pull: () => {
         this.#awaitedSinceMs = performance.now()
@@ -126,11 +137,11 @@ export class ResponseBody {
   }
 
   #watch(stream: ReadableStream): void {
-    if (this.#isOver || this.#held === undefined) return
+    if (this.#isOver || this.#strongController === undefined) return
     if (this.#hold) this.#hold.timer = setTimeout(() => this.#endHold(), this.#hold.ms)
-    this.#weakController = new WeakRef(this.#held)
+    this.#weakController = new WeakRef(this.#strongController)
     this.#weakStream = new WeakRef(stream)
-    collected.register(this.#held, this, this)
+    collected.register(this.#strongController, this, this)
     this.#context.bodies.add(this)
     this.#idle = setTimeout(() => this.#onIdle(), this.#context.idleMs).unref()
     this.#setAwaited(this.#isAwaited)
@@ -147,7 +158,7 @@ export class ResponseBody {
     this.#isAwaited = isAwaited
     if (this.#idle === undefined || this.#isOver) return
     this.#idle.refresh()
-    this.#held = isAwaited ? this.#controller : undefined
+    this.#strongController = isAwaited ? this.#controller : undefined
     // The connection of a complete message may serve another request by now.
     if (!this.#message.complete) this.#message.socket?.[isAwaited ? 'ref' : 'unref']()
   }
@@ -160,6 +171,7 @@ export class ResponseBody {
     this.#setAwaited(false)
     // A byte stream takes over the memory, which Node's buffers share.
     controller?.enqueue(new Uint8Array(chunk))
+    // The stream has no buffer of its own, so `desiredSize` is the negative of the unread bytes.
     if ((controller?.desiredSize ?? 0) >= -readAheadBytes) return
     this.#source.pause()
     // A short body can be decoded to a long one.
@@ -182,7 +194,7 @@ export class ResponseBody {
   #end(failure?: Error): void {
     if (this.#isOver) return
     this.#isOver = true
-    this.#held = undefined
+    this.#strongController = undefined
     this.#unsubscribe?.()
     // A connection can be reused only if both the request and the response have ended.
     if (!this.#outgoing.writableFinished || !this.#message.readableEnded) this.#outgoing.destroy()

@@ -3,6 +3,9 @@
  * sent may have been committed, so it fails with an unknown outcome. The next request starts a new thread.
  *
  * The thread keeps the process alive only while a request is pending.
+ *
+ * A request is in `pending` from its call until its reply. It is also in `outbox` until the end of the tick, when all of them
+ * are posted together. The death of a thread fails only those that have left the outbox, and the others go to its successor.
  */
 
 import type { Worker } from 'node:worker_threads'
