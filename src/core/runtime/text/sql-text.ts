@@ -72,8 +72,12 @@ const openingMark = /['"`[$#]|--|\/\*/
 
 /** Whether the statement has the word RETURNING outside its literals, quoted names and comments. */
 export function hasReturningClause(sql: string, dialect: LexerDialect): boolean {
-  if (!returningWord.test(sql)) return false
-  return !openingMark.test(sql) || returningWord.test(sqlCode(sql, dialect))
+  const wordAt = sql.search(returningWord)
+  if (wordAt < 0) return false
+  // Most writes have only placeholders before the clause, and need no lexing.
+  const markAt = sql.search(openingMark)
+  if (markAt < 0 || markAt > wordAt) return true
+  return returningWord.test(sqlCode(sql, dialect))
 }
 
 /** For clients that must be told before they run a statement whether to fetch rows or a count. */
