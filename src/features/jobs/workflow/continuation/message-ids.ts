@@ -1,6 +1,10 @@
 /**
  * The entries that deduplicate the signals and requests which a run has read, for the journal of its next pass or of the next run
  * with its id.
+ *
+ * The store refuses a second entry with the same key, but the new journal starts empty. So each message that was read leaves a
+ * *marker*, a small `read` entry under its key, and a request also leaves its reply, or an error in its place. A marker is carried over if
+ * it is *retained*, because its sender may still repeat it, or *recent*, as one of the last `keptMax` before `continueAsNew`.
  */
 import type { JournalEntry } from '../../../../core/ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
@@ -58,6 +62,7 @@ export function carryMessageIds(client: JobClient, pass: EndedPass, nowMs: numbe
     return read.toReversed().map(({ key, at }, index) => {
       const entry = history.read(at) as MessageOrMarker
       const { digest } = entry
+      // Absent for a marker that an earlier pass has left.
       const own = history.messages.get(at)
       const canRepeat = prefix === 'signal:' || entry.hasOwnId
       const untilMs = entry.untilMs ?? (canRepeat ? (retainedUntilMs ?? nowMs + retainMs) : 0)

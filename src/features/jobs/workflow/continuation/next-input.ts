@@ -77,10 +77,12 @@ export async function resolveNextInput(
   const { schema, version } = options.version === 'latest' ? pass.latest : pass.definition
   if (schema === undefined) return { input: passed, version }
   const source = pass.recorded?.source ?? (pass.isFirst ? {} : { input: pass.stored })
+  // Release 0.4 parsed the input of every pass, so the function of a run that it executed passes raw input.
   const isLegacy = pass.recorded != null && 'output' in pass.recorded && !pass.recorded.isParsedOnce
   const asParsed = (input: unknown): NextInput => ({ input, version, recorded: { source } })
   if (options.parse === false) return asParsed(passed)
   const before = pass.definition.schema
+  // `null` means that the schema's output cannot be stored, so each pass parses its input.
   const mustParse = options.parse ?? pass.recorded === null
   // Only the schema of this pass can have produced `passed`, so a mismatch with another one is final.
   const check = await checkInput(schema, copyOf(passed), pass.subject, valueLengthMax).catch(
@@ -95,8 +97,9 @@ export async function resolveNextInput(
   const staysLegacy = isLegacy && options.parse === undefined && options.version === undefined
   const recorded = checked && { ...checked, ...(!staysLegacy && { isParsedOnce: true as const }) }
   const asRaw = { input: passed, version, recorded }
-  // If the schema leaves the value as it is, raw and parsed are the same.
-  if (mustParse || !before || checked === undefined || !('output' in checked)) return asRaw
+  if (mustParse || before === undefined) return asRaw
+  // Without a stored output, the schema has left the value as it is, or each pass must parse it anyway.
+  if (checked === undefined || !('output' in checked)) return asRaw
   const comparison = await compare(
     before,
     schema,
@@ -144,7 +147,10 @@ async function findConverted(
   return [{ got, passed, parsed, isPassedOn: false, restoresInput: parsed === got }]
 }
 
-/** @param before the schema of the current pass. */
+/**
+ * Completes the `Comparison` with what the schemas make of these values.
+ * @param before the schema of the current pass.
+ */
 async function compare(
   before: Schema<unknown>,
   schema: Schema<unknown>,
@@ -224,8 +230,9 @@ async function requireOutput(
     const [raw, parsed, old, value] = [source, output, got, passed].map((whole) =>
       path.reduce(memberOf, whole),
     )
-    if (rejectedPaths.has(path.join('.')) && isSameValue(value, old))
-      await parseWith(schema, copyOf(source), pass.subject)
+    // The schema has changed, and now rejects the raw input from which the function got this member.
+    const isSourceRejected = rejectedPaths.has(path.join('.')) && isSameValue(value, old)
+    if (isSourceRejected) await parseWith(schema, copyOf(source), pass.subject)
     const isUnconverted = raw != null && isSameValue(raw, rejected.length > 0 ? old : parsed)
     // Zero survives most conversions, so it does not show that there is none.
     const convertsOne = raw === 0 && ((await parseMember(schema, source, path, 1)) ?? 1) !== 1

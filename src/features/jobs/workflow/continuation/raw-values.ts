@@ -5,12 +5,12 @@
  * Suppose that the schema turns `{ euros: 2, name: ' Ada ' }` into `{ euros: 200, name: 'Ada' }`. Each place at which it would change
  * the passed value is a `Change`, and is judged by itself:
  *
- * | the function passes | the member is |
+ * | the function passes | the next pass gets |
  * | --- | --- |
- * | `euros: 200`, as it got it | parsed already, and kept |
- * | `name: ' Bob '`, which the schema only normalizes | parsed, since a second time does no harm |
- * | nothing, where the schema has a default, or a value of the raw type | parsed |
- * | `euros: 3` | `converted`: it could be either, and the run's rules give the verdict |
+ * | `euros: 200`, as it got it | that value, which is parsed already |
+ * | `name: ' Bob '`, which the schema only normalizes | the schema's output, since normalizing twice does no harm |
+ * | nothing where the schema has a default, or a value of the raw type | the schema's output |
+ * | `euros: 3`, which may be raw or parsed | what the run's rules say. The current rules park the run. |
  */
 import { isSameValue } from '../../../../core/values/same-value.ts'
 import type { InputFacts, InputVerdict, RunRules } from '../rule-types.ts'
@@ -87,19 +87,21 @@ const labelOf = (element: unknown): unknown =>
 function isAligned({ passed, parsed, parsedTwice }: Comparison): boolean {
   if (!Array.isArray(passed) || !Array.isArray(parsed) || passed.length !== parsed.length)
     return false
+  // A schema that sorts leaves its own output alone, and one that converts usually does not.
   const isSettled = isSameValue(parsed, parsedTwice)
   const labels = new Set(parsed.map(labelOf))
   return passed.every((element, at) => {
     if (isSameValue(element, parsed[at])) return true
     const label = labelOf(element)
-    if (label !== labelOf(parsed[at]))
-      return !labels.has(label) || !(isSettled || isRecord(element))
-    return (
-      !isSettled ||
-      ![parsed[at - 1], parsed[at + 1], parsed[0], parsed.at(-1)].some((other) =>
-        isSameValue(element, other),
-      )
-    )
+    if (label !== labelOf(parsed[at])) {
+      // Its texts are at another position, so the schema has moved it, unless it may have converted a plain value into another.
+      const mayBeConverted = !isSettled && !isRecord(element)
+      return !labels.has(label) || mayBeConverted
+    }
+    if (!isSettled) return true
+    // Labels can repeat. An element that is unchanged beside its place, or at an end, has been moved.
+    const nearby = [parsed[at - 1], parsed[at + 1], parsed[0], parsed.at(-1)]
+    return !nearby.some((other) => isSameValue(element, other))
   })
 }
 
@@ -135,6 +137,7 @@ function mapChanges(whole: Comparison, choose: (change: Change) => unknown): unk
   return visit(whole, '', [])
 }
 
+/** The function passes a value that it got at this place, in any element of the enclosing arrays. */
 const isPassedOn = ({ got, passed, known }: Change): boolean =>
   passed !== undefined && (known?.values.has(passed) === true || isSameValue(passed, got))
 
@@ -148,6 +151,9 @@ const isDerived = ({ got, passed, parsed, gotParsed }: Change): boolean =>
   parsed !== undefined &&
   isSameValue(passed, got) &&
   isSameValue(got, gotParsed)
+
+/** Only the schema of the next version makes this change, so the function cannot have got its output. */
+const isNewRule = ({ parsed, parsedBefore }: Change): boolean => !isSameValue(parsed, parsedBefore)
 
 export interface Circumstances {
   readonly rules: RunRules
@@ -189,8 +195,6 @@ export async function parseRawValues(
   mapChanges(comparison, (change) => changes.push(change))
   const treatments = await findTreatments(changes, circumstances)
   const isAdded = ({ path }: Change): boolean => treatments.get(path) === 'added'
-  const isNewRule = ({ parsed, parsedBefore }: Change): boolean =>
-    !isSameValue(parsed, parsedBefore)
   const hasPassedOn = changes.some((change) => isPassedOn(change) && !isDerived(change))
   // If nothing is passed on and one member has the raw type, the function has built a whole raw input.
   const provesRaw = (change: Change): boolean =>

@@ -1,5 +1,8 @@
 /**
  * How `signalOrBegin` replaces a run that has ended. The next run inherits the unread signals, and the ids of those that were read.
+ *
+ * `replaceRun` deletes the old run and adds its successor in one conditional write. A store without successors only deletes. `addRun`
+ * then adds the new run with a delay, so that no worker takes it, writes the inherited entries before its signal, and makes it due.
  */
 import { KeyReusedError } from '../../../../core/errors/errors.ts'
 import type { NewJob } from '../../../../core/ports/jobs/job-store.ts'

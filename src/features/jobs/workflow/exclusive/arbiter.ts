@@ -1,6 +1,14 @@
 /**
  * The worker of the keys' jobs. Under the lease of a key it reads the new entries, decides, answers the runs, and suspends the
  * job until the next entry, timeout or check. It deletes the job of a key that nobody holds or wants.
+ *
+ * Each key of `flow.exclusive` is a job, and its journal is the key's *log*. A run appends a request with a *ticket*, a random id
+ * (`run-keys.ts`). `KeyQueue` applies the log. The job's lease admits one arbiter at a time, which works in this order:
+ * 1. It stores its decision in the log, so that a successor cannot decide otherwise.
+ * 2. It appends the answers to the journals of the runs. That is safe to repeat.
+ * 3. It stores `answered` and gives up the lease in one write, which fails if the log has grown.
+ *
+ * A *check* reads the runs that hold the key, to find those that have ended without a release, and to report a deadlock.
  */
 import { ClosedError } from '../../../../core/errors/errors.ts'
 import { exclusiveKeysName } from '../../../../core/ports/jobs/job-store.ts'

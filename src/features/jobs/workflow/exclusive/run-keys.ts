@@ -3,6 +3,10 @@
  *
  * An open section can lack its key, because a fork or a repair replays a grant that has been released since. The key is then
  * requested again, and the calls of that section wait for it.
+ *
+ * A *section* is one call of `flow.exclusive`, and exists only in the replay (`sections.ts`). A *ticket* is one request for its key, and
+ * is stored in the run's journal (`tickets.ts`). Each request or release is stored there first, and then sent to the key's arbiter
+ * (`arbiter.ts`), which appends its answer to the journal. `recover` sends again what a crash may have left unsent.
  */
 import { StoreBusyError } from '../../../../core/errors/errors.ts'
 import { toJobError } from '../../core/values.ts'
@@ -162,6 +166,7 @@ export class RunKeys {
     return (state === 'open' || !isAnswered) && !this.#isWithoutKey(outer)
   }
 
+  /** Whether the run must keep this ticket. `reconcile` releases all others. */
   #isNeeded(ticket: Ticket, busy: Busy): boolean {
     const { sections, stop, end } = this.#replay
     const section = sections.byCall.get(ticket.call)
@@ -174,6 +179,7 @@ export class RunKeys {
     if (ticket.state === 'requested') return isGoingOn && section.state === 'open'
     if (section.state === 'open') return true
     const isFailing = isAbandoned || stop !== undefined || end?.kind === 'threw'
+    // The section's function has ended. If its error fails the run, the compensations still need the key.
     if (section.state === 'threw' && isFailing) return true
     // An aborted step is no longer pending, but may still be running.
     const unfinished = [...this.#replay.pending, ...busy.keys()]
@@ -209,8 +215,8 @@ export class RunKeys {
     const { permits, waitMs } = terms
     const ticket = node.runtime.random.id('workflow-ticket')
     const hasLimit = state === 'waiting' && waitMs !== undefined
-    const dueAtMs = hasLimit && (history.records.get(call)?.dueAtMs ?? atMs + Math.ceil(waitMs))
-    const due = dueAtMs === false ? {} : { dueAtMs }
+    const storedDueMs = history.records.get(call)?.dueAtMs
+    const due = hasLimit ? { dueAtMs: storedDueMs ?? atMs + Math.ceil(waitMs) } : {}
     if (state === 'waiting')
       journal.add({
         type: 'started',

@@ -15,7 +15,7 @@ import { hasEnded } from '../../../../core/ports/jobs/stored-job.ts'
 import { type ReplayedRun, startReplay } from '../definition.ts'
 import type { Tracked } from '../races/tracked.ts'
 import type { Call } from '../replay/call.ts'
-import { CallRecord } from '../replay/call-record.ts'
+import { CallRecord, type ValueRecord } from '../replay/call-record.ts'
 import { type ForkedEntry, firstTurn, parseCallKey } from '../replay/entries.ts'
 import type { Replay } from '../replay/replay.ts'
 import { copyHistory, replayStored } from '../replay-stored.ts'
@@ -27,6 +27,7 @@ import {
   type ForkSource,
   hasResult,
   isFinished,
+  workOf,
 } from './fork-copy.ts'
 
 export interface Branches {
@@ -126,21 +127,16 @@ export async function replayBranches(source: ForkSource): Promise<Branches | und
   if (!all.copy.calls.has(cut)) return undefined
   const independent = finished.filter((record) => all.copy.kept.has(record))
   // A failed call is tried again, unless finished work has followed from its failure.
-  const causes = new Set<CallRecord | undefined>([...independent, ...source.handles])
-  // The set grows during the loop: it follows each call back to the one whose result led to it.
-  for (const record of causes) {
-    if (record === undefined) continue
-    causes.add(all.copy.byEnd.get(all.copy.calls.get(record)?.turn)?.record)
-    if (record.kind === 'begin') causes.add(childOf(source, record))
-  }
+  const causes = findCauses(source, all.copy, independent)
   let best = all
   for (const keepsFailures of [false, true]) {
     const isGiven = (record: CallRecord): boolean => {
-      const work = (record.kind === 'begin' && childOf(source, record)) || record
+      const work = workOf(source, record)
       const isRetried = work.end === 'failed' && !keepsFailures && !causes.has(work)
       return canKeep(source, record) && !isRetried && !rivals.has(work)
     }
     let found = [...all.copy.kept].every(isGiven) ? all : await probeWith(isGiven)
+    // A failure stays if its call has lost a race, because the function has gone on with the winner.
     for (const record of found.replaced ?? []) causes.add(record)
     if (found.replaced?.some(isGiven)) found = await probeWith(isGiven)
     const { copy, repeated } = found
@@ -151,6 +147,22 @@ export async function replayBranches(source: ForkSource): Promise<Branches | und
     if (best.repeated.length === 0) break
   }
   return best
+}
+
+/** The calls whose results have led to the finished work, or to a handle that the function has. */
+function findCauses(
+  source: ForkSource,
+  copy: ForkCopy,
+  finished: readonly CallRecord[],
+): Set<CallRecord | undefined> {
+  const causes = new Set<CallRecord | undefined>([...finished, ...source.handles])
+  // The set grows during the loop: it follows each call back to the one whose result led to it.
+  for (const record of causes) {
+    if (record === undefined) continue
+    causes.add(copy.byEnd.get(copy.calls.get(record)?.turn)?.record)
+    if (record.kind === 'begin') causes.add(childOf(source, record))
+  }
+  return causes
 }
 
 /**
@@ -207,14 +219,68 @@ function recordOf({ history, job }: ForkSource, { key, kind, plan }: Call): Call
   )
 }
 
-const laterCallsOf = ({ history, earlier }: ForkSource, original: Replay): Call[] =>
-  [...original.calls.values()].filter(
-    ({ key }) => !earlier.has(history.records.get(key) as CallRecord),
-  )
+/**
+ * Finds what the original has stored for the calls and values of a probe. Keys cannot serve for that, so they are matched by their
+ * *site*: their kind, their name, and the result after which the function made them. Each match is used once.
+ */
+class OriginalCalls {
+  /** Later calls that the probe may have made, but that cannot be told from others of their name. */
+  readonly ambiguous: CallRecord[] = []
+  readonly #source: ForkSource
+  readonly #copy: ForkCopy
+  readonly #callsBySite: Map<string, Call[]>
+  readonly #valuesBySite: Map<string, ValueRecord[]>
+  readonly #recordsByName: Map<string, CallRecord[]>
+  readonly #turnsWithCalls: ReadonlySet<number>
+  /** The last turn in which the probe has asked for a random value. */
+  #randomTurn = firstTurn - 1
 
-function laterValuesBySite({ history, before }: ForkSource) {
-  const values = [...history.values.values()].filter(({ firstAt }) => firstAt >= before.length)
-  return groupBy(values, ({ turn, key }) => siteOf(turn, key))
+  constructor(source: ForkSource, original: Replay, copy: ForkCopy) {
+    const { history, before, earlier, later } = source
+    const calls = [...original.calls.values()].filter(
+      ({ key }) => !earlier.has(history.records.get(key) as CallRecord),
+    )
+    const values = [...history.values.values()].filter(({ firstAt }) => firstAt >= before.length)
+    this.#source = source
+    this.#copy = copy
+    this.#callsBySite = groupBy(calls, ({ turn, key }) => siteOf(turn, key))
+    this.#valuesBySite = groupBy(values, ({ turn, key }) => siteOf(turn, key))
+    this.#recordsByName = groupBy(later, ({ key }) => siteOf(undefined, key))
+    this.#turnsWithCalls = new Set(calls.map(({ turn }) => turn))
+  }
+
+  /** Whether the original made a call when it got the result of this one. */
+  hasLedToCall({ endAt }: CallRecord): boolean {
+    return this.#turnsWithCalls.has(endAt as number)
+  }
+
+  /** The function must see the times, ids and random numbers that it saw in the original. The value is added to the copy. */
+  takeValue(key: string, turn: number): ValueRecord | undefined {
+    const sameKey = this.#source.history.values.get(key)
+    const isUnplaced = sameKey?.isMovable || sameKey?.turn === undefined
+    const atSite = this.#valuesBySite.get(this.#originalSiteOf(turn, key))?.shift()
+    const found = atSite ?? (isUnplaced ? sameKey : undefined)
+    if (found !== undefined)
+      this.#copy.append({ entry: { type: 'value', key, value: found.value, turn } })
+    if (/^(uuid|random):/.test(key)) this.#randomTurn = turn
+    return found
+  }
+
+  takeRecord({ key, turn }: Call): CallRecord | undefined {
+    const atSite = this.#callsBySite.get(this.#originalSiteOf(turn, key))?.shift()
+    if (atSite !== undefined) return recordOf(this.#source, atSite)
+    // A call comes in another turn than before if it waited for any of several results, as in a pool of limited size.
+    const named = this.#recordsByName.get(siteOf(undefined, key)) ?? []
+    const unmatched = named.filter((one) => !this.#copy.calls.has(one))
+    // After a random value, the call may have other arguments than it had in the original.
+    if (unmatched.length === 1 && this.#randomTurn !== turn) return unmatched[0]
+    this.ambiguous.push(...unmatched)
+    return undefined
+  }
+
+  #originalSiteOf(turn: number, key: string): string {
+    return siteOf(this.#copy.byEnd.get(turn)?.record.endAt ?? turn, key)
+  }
 }
 
 /**
@@ -229,42 +295,16 @@ async function probe(
   original: Replay,
   isGiven: (record: CallRecord) => boolean,
 ): Promise<Probe> {
-  const { history, cut, later } = source
+  const { cut, later } = source
   const copy = new ForkCopy(source)
-  const originalCalls = laterCallsOf(source, original)
-  const bySite = groupBy(originalCalls, ({ turn, key }) => siteOf(turn, key))
-  const byName = groupBy(later, ({ key }) => siteOf(undefined, key))
-  const busyTurns = new Set(originalCalls.map(({ turn }) => turn))
-  const values = laterValuesBySite(source)
-  const toOriginalTurn = (turn: number): number => copy.byEnd.get(turn)?.record.endAt ?? turn
+  const originals = new OriginalCalls(source, original, copy)
   const replay = await startReplay(run, copy.history)
-  const repeated: CallRecord[] = []
-  /** The earliest end is last. */
+  replay.matcher.findValue = (key) => originals.takeValue(key, replay.matcher.turn)
+  /** The calls whose results the function is still to get. The earliest end is last. */
   const ready: ForkCall[] = []
-  let valueTurn = firstTurn - 1
-  // The function must see the times, ids and random numbers that it saw in the original.
-  replay.matcher.findValue = (key) => {
-    const { turn } = replay.matcher
-    const sameKey = history.values.get(key)
-    const isUnplaced = sameKey?.isMovable || sameKey?.turn === undefined
-    const found =
-      values.get(siteOf(toOriginalTurn(turn), key))?.shift() ?? (isUnplaced ? sameKey : undefined)
-    if (found !== undefined)
-      copy.append({ entry: { type: 'value', key, value: found.value, turn } })
-    if (/^(uuid|random):/.test(key)) valueTurn = turn
-    return found
-  }
-
-  /** A call comes in another turn than before if it waited for any of several results, as in a pool of limited size. */
-  function findMoved({ key, turn }: Call): CallRecord | undefined {
-    const named = byName.get(siteOf(undefined, key))?.filter((one) => !copy.calls.has(one)) ?? []
-    if (named.length === 1 && valueTurn !== turn) return named[0]
-    repeated.push(...named)
-    return undefined
-  }
-
+  /** The losers of races, with the turns in which they lost. */
   const losers = new Map<Tracked, number>()
-  let lostTurn: number | undefined
+  let abortedTurn: number | undefined
   replay.subscribers.onLost = (loser) => losers.set(loser, replay.matcher.turn)
   for (const seen = new Set<Call>(); ; ) {
     await replay.catchUp()
@@ -275,25 +315,24 @@ async function probe(
       if (seen.has(call) || copy.history.records.has(key)) continue
       seen.add(call)
       // In the original, the last result led to no call. If it does now, it has won a race that the cut won then.
-      if (last && !isFinished(source, last) && !busyTurns.has(last.endAt as number))
-        return { copy, repeated, rival: last }
-      const same = bySite.get(siteOf(toOriginalTurn(turn), key))?.shift()
-      const record = same === undefined ? findMoved(call) : recordOf(source, same)
+      if (last && !isFinished(source, last) && !originals.hasLedToCall(last))
+        return { copy, repeated: originals.ambiguous, rival: last }
+      const record = originals.takeRecord(call)
       if (record === undefined || copy.calls.has(record)) continue
       copy.calls.set(record, { record, key, turn })
       if (later.has(record) && isGiven(record)) ready.push({ record, key, turn })
     }
-    if (callOf(replay, copy, cut)?.state === 'aborted') lostTurn ??= replay.matcher.turn
+    if (callOf(replay, copy, cut)?.state === 'aborted') abortedTurn ??= replay.matcher.turn
     if (ready.length > length) ready.sort((a, b) => (b.record.endAt ?? 0) - (a.record.endAt ?? 0))
     const next = ready.pop()
     if (next === undefined) break
     copy.keep(next)
   }
   // A probe that has halted shows nothing about the calls that it did not reach.
-  const unsure = replay.halted && !original.halted ? [...later] : repeated
+  const unsure = replay.halted && !original.halted ? [...later] : originals.ambiguous
   const lacking = unsure.filter((one) => isFinished(source, one) && !copy.kept.has(one))
   lacking.push(...findUnreached(source, original, replay))
-  const races = await inspectRaces(source, copy, replay, new Map(losers), lostTurn)
+  const races = await inspectRaces(source, copy, replay, new Map(losers), abortedTurn)
   return { copy, repeated: lacking, ...races }
 }
 

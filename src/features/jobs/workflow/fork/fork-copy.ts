@@ -41,6 +41,14 @@ export interface ForkCall {
   readonly turn: number
 }
 
+/** What the fork gets from `flow.now()` before it makes the cut again. */
+interface Readings {
+  /** The turn of the last copied reading, among those up to the cut's turn. */
+  readonly staleTurn: number | undefined
+  /** The fork reads the clock again in the cut's own turn. */
+  readonly isRefreshed: boolean
+}
+
 /** Entries refer to each other by position, so one that is left out keeps its place. */
 const placeholder: CopiedEntry = { entry: { type: 'extended' } }
 const omittedTypes = new Set(['cancel', 'failing', 'rollBack', 'shared'])
@@ -63,6 +71,10 @@ const inDoubtError = {
 
 export const childOf = ({ history }: ForkSource, begin: CallRecord): CallRecord | undefined =>
   history.children.get(history.resultOf(begin) as string)
+
+/** For a `begin` call, the record of its child, if it has one. Any other call is its own work. */
+export const workOf = (source: ForkSource, record: CallRecord): CallRecord =>
+  (record.kind === 'begin' && childOf(source, record)) || record
 
 /** A fork that has the handle of a child cannot begin another, so it needs the end of that one. */
 export function canKeep(source: ForkSource, record: CallRecord): boolean {
@@ -166,35 +178,42 @@ export class ForkCopy {
    */
   alignTimers(nowMs: number): void {
     const { cut } = this.#source
-    const { history } = this
     const cutTurn = this.calls.get(cut)?.turn ?? firstTurn
     // The sleeps and timeouts that the fork waits for again. With a `started` entry, one keeps its due time. Without, it restarts.
     const timers = [...this.calls.values()].filter(
       ({ record }) => !record.isWork && record.dueAtMs !== undefined && !this.kept.has(record),
     )
     for (const timer of timers) if (timer.turn !== cutTurn) this.#appendStart(timer)
-    // A reading of the clock up to this turn may have gone into a copied call, so it must stay.
+    const { staleTurn, isRefreshed } = this.#dropUnusedReadings(cutTurn)
+    // The timers of the cut's own turn are then computed from a new reading.
+    if (isRefreshed) return
+    const keepsDueTime = ({ record }: ForkCall): boolean => {
+      if (staleTurn === cutTurn) return true
+      const isAhead = (record.dueAtMs as number) > nowMs
+      if (record !== cut) return isAhead
+      // An expired timeout of the cut restarts, or the fork could only time out again.
+      return staleTurn !== undefined && (isAhead || cut.kind === 'sleep')
+    }
+    for (const timer of timers)
+      if (timer.turn === cutTurn && keepsDueTime(timer)) this.#appendStart(timer)
+  }
+
+  /** Removes the values of `flow.now()`, from the cut's turn on, that no copied call can have used. */
+  #dropUnusedReadings(cutTurn: number): Readings {
+    const { history } = this
     let usedTo = Number.NEGATIVE_INFINITY
     for (const record of history.records.values())
       usedTo = Math.max(usedTo, turnOf(history, record))
-    // `oldTurn` is the turn of the last reading that stays. `isRefreshed` is set if a reading in the cut's own turn is dropped.
-    let oldTurn: number | undefined
+    let staleTurn: number | undefined
     let isRefreshed = false
     for (const { key, firstAt, turn = turnOf(history, { firstAt }) } of history.values.values()) {
       if (!key.startsWith('now:')) continue
       if (turn > usedTo && turn >= cutTurn) {
         this.entries[firstAt] = placeholder
         isRefreshed ||= turn === cutTurn
-      } else if (turn <= cutTurn) oldTurn = turn
+      } else if (turn <= cutTurn) staleTurn = turn
     }
-    for (const timer of isRefreshed ? [] : timers.filter(({ turn }) => turn === cutTurn)) {
-      const { record } = timer
-      const isAhead = (record.dueAtMs as number) > nowMs
-      // An expired timeout of the cut restarts, or the fork could only time out again.
-      const keepsDueTime =
-        record === cut ? oldTurn !== undefined && (isAhead || cut.kind === 'sleep') : isAhead
-      if (keepsDueTime || oldTurn === cutTurn) this.#appendStart(timer)
-    }
+    return { staleTurn, isRefreshed }
   }
 
   /** The time since the original was at the end of this copy. `undefined` if the copy has no clock reading. */

@@ -2,7 +2,7 @@
  * Selects what a fork copies: the history before the chosen call (the cut), and the results of calls that do not depend on it.
  * 1. `toSource` sorts the original's calls into those that had ended at the cut (`earlier`) and the rest (`later`).
  * 2. `findBranches` finds the later calls that are independent of the cut. It replays the function if this process has fitting
- *    code (`fork-branches.ts`), and otherwise infers what it safely can from the journal.
+ *    code (`fork-branches.ts`), and otherwise infers what it safely can from the journal (`inferred-branches.ts`).
  * 3. `planFork` leaves out a failure of another branch, with which the fork would fail again at once.
  * 4. `selectForkEntries` refuses a fork that would repeat finished work, or build on compensated work.
  */
@@ -16,17 +16,16 @@ import { readHistory } from '../client/view.ts'
 import { failedKeysOf } from '../repair/resume-plan.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { describeCall } from '../replay/difference.ts'
-import { cleanupPrefix, type ForkedEntry, parseCallKey } from '../replay/entries.ts'
+import { type ForkedEntry, parseCallKey } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 import { replayStored } from '../replay-stored.ts'
 import type { ForkOptions } from '../types.ts'
-import { type Branches, findFixedTimers, groupBy, replayBranches } from './fork-branches.ts'
+import { type Branches, findFixedTimers, replayBranches } from './fork-branches.ts'
 import {
   type CopiedEntry,
   canKeep,
   childOf,
-  type ForkCall,
-  ForkCopy,
+  type ForkCopy,
   type ForkSource,
   hasResult,
   isFinished,
@@ -34,6 +33,7 @@ import {
   turnOf,
 } from './fork-copy.ts'
 import { isIncompleteFork } from './fork-origin.ts'
+import { inferBranches } from './inferred-branches.ts'
 import { findWorkOfChildren } from './restarted-children.ts'
 import { findShared, findUndone, referenceOf, type StoredRun, undoneError } from './shared-steps.ts'
 
@@ -139,37 +139,58 @@ async function findBranches(source: ForkSource): Promise<ForkPlan> {
  * beside the cut.
  */
 async function planFork(source: ForkSource): Promise<ForkPlan> {
-  const { job, history, cut, earlier, later } = source
+  const { job, history, cut, earlier } = source
   const plan = await findBranches(source)
-  const failedKeys = new Set(failedKeysOf(history))
-  const fatal = [...earlier].filter(
-    ({ key, isUnsuccessful, endAt = 0 }) =>
-      isUnsuccessful && (failedKeys.has(key) || endAt > (history.stop?.at ?? Infinity)),
-  )
-  const isConcurrent = (call: CallRecord, { endAt = 0, endedAtMs = 0 }: CallRecord): boolean =>
-    turnOf(history, call) < endAt || (call.turn === undefined && call.startedAtMs < endedAtMs)
-  const concurrent = fatal.filter((one) => isConcurrent(cut, one))
+  const fatal = findFatalFailures(source)
+  const concurrent = fatal.filter((failure) => wasMadeBeforeEnd(history, cut, failure))
   // A child whose handle the function already had cannot be begun again.
   const begun = new Set([...earlier].map((one) => one.kind === 'begin' && childOf(source, one)))
   for (const failures of [fatal, concurrent]) {
     const reopened = new Set(failures.filter((one) => !begun.has(one)))
     if (reopened.size === 0) continue
-    const rest = [...earlier].filter((one) => !reopened.has(one))
-    const sets = { reopened, earlier: new Set(rest), later: new Set([...reopened, ...later]) }
-    const next = await findBranches({ ...source, ...sets })
-    const isIndependent = (call: CallRecord) => failures.every((one) => isConcurrent(call, one))
-    const losesWork = [...plan.copy.kept].some(
-      (one) => isFinished(source, one) && !next.copy.kept.has(one),
-    )
-    const fits = next.hasCode || [cut, ...rest].every(isIndependent)
-    const isHarmless = !losesWork && !next.throws && next.repeated.length === 0
-    if (fits && isHarmless) return next
+    const next = await findBranches(withReopened(source, reopened))
+    if (isSafeToReopen(plan, next, failures)) return next
   }
   // A copied failure is acceptable only if it came before the cut, and the function goes on after it.
   const [failure] = plan.throws ? [...concurrent, ...fatal] : concurrent
   if (failure === undefined) return plan
   throw new InvalidArgumentError(
     `a fork of run "${job.id}" before ${describeCall(cut.key)} would keep the failure of ${describeCall(failure.key)}; resume the run, or fork before "${parseCallKey(failure.key).name}"`,
+  )
+}
+
+/** The failures before the cut that have stopped or parked the original, or that came after its stop. */
+function findFatalFailures({ history, earlier }: ForkSource): CallRecord[] {
+  const failedKeys = new Set(failedKeysOf(history))
+  const stopAt = history.stop?.at ?? Infinity
+  return [...earlier].filter(
+    ({ key, isUnsuccessful, endAt = 0 }) =>
+      isUnsuccessful && (failedKeys.has(key) || endAt > stopAt),
+  )
+}
+
+/** If so, `call` cannot have followed from the outcome of `other`. A call without a stored turn is also placed by its time. */
+function wasMadeBeforeEnd(history: History, call: CallRecord, other: CallRecord): boolean {
+  const { endAt = 0, endedAtMs = 0 } = other
+  return turnOf(history, call) < endAt || (call.turn === undefined && call.startedAtMs < endedAtMs)
+}
+
+function withReopened(source: ForkSource, reopened: ReadonlySet<CallRecord>): ForkSource {
+  const earlier = new Set([...source.earlier].filter((one) => !reopened.has(one)))
+  return { ...source, reopened, earlier, later: new Set([...reopened, ...source.later]) }
+}
+
+/** @param next the plan that tries `failures` again, which `first` copies. */
+function isSafeToReopen(first: ForkPlan, next: ForkPlan, failures: readonly CallRecord[]): boolean {
+  const { history, cut, earlier } = next.source
+  const losesWork = [...first.copy.kept].some(
+    (one) => isFinished(first.source, one) && !next.copy.kept.has(one),
+  )
+  if (losesWork || next.throws || next.repeated.length > 0) return false
+  if (next.hasCode) return true
+  // Without a replay, the journal must show that neither the cut nor a copied call has followed from a failure.
+  return [cut, ...earlier].every((call) =>
+    failures.every((failure) => wasMadeBeforeEnd(history, call, failure)),
   )
 }
 
@@ -234,6 +255,7 @@ function toSource(
     else if (endAt !== record.endAt && hasResult(record)) later.add(record)
     else earlier.add(record)
   }
+  // The function had these handles at the cut, so the fork needs the ends of their children.
   for (const begin of earlier) {
     const child = begin.kind === 'begin' ? childOf(source, begin) : undefined
     if (child === undefined || earlier.has(child)) continue
@@ -244,80 +266,3 @@ function toSource(
   }
   return source
 }
-
-/**
- * Decides from the journal alone. A call that was made before the cut ended does not depend on it. A later one does, unless
- * something else has ended beside the cut. Then only the code can tell, so finished later calls are reported as `repeated`,
- * and the fork is refused.
- */
-function inferBranches(source: ForkSource): Branches {
-  const { history, cut, later, earlier, before } = source
-  const cutTurn = turnOf(history, cut)
-  const endAt = history.completions.find(({ record }) => record === cut)?.at ?? Infinity
-  const endMs = endAt === Infinity ? endAt : (history.read(endAt) as { atMs: number }).atMs
-  // Release 0.4 stored no turns, and a short step only when it ended.
-  const isTimed = ({ turn, kind }: CallRecord): boolean => turn === undefined && kind === 'step'
-  const concurrent = new Set(
-    [...later].filter(
-      (one) => turnOf(history, one) < endAt || (isTimed(one) && one.startedAtMs < endMs),
-    ),
-  )
-  const mayBeConcurrent = (one: CallRecord): boolean =>
-    concurrent.has(one) || (isTimed(one) && !one.hasUndo && one.startedAtMs === endMs)
-  const endedBesideCut = (one: CallRecord): boolean =>
-    (one.endAt ?? 0) > cutTurn || (isTimed(cut) && (one.endedAtMs ?? 0) > cut.startedAtMs)
-  const hasBranches =
-    [...earlier].some(endedBesideCut) ||
-    [...later].some((one) => one.end && one.end !== 'cancelled' && mayBeConcurrent(one))
-
-  // Finished work is kept. So is any other result that the function needs to get as far as that work, which is up to `neededTo`.
-  const ended = [...concurrent].filter(({ end }) => end !== undefined && end !== 'cancelled')
-  ended.sort((a, b) => (a.endAt as number) - (b.endAt as number))
-  const madeIn = (one: CallRecord): number => Math.min(turnOf(history, one), endAt - 1)
-  const neededTo = ended.reduce(
-    (to, one) => (isFinished(source, one) ? Math.max(to, madeIn(one)) : to),
-    cutTurn,
-  )
-  const isKept = (one: CallRecord): boolean => {
-    const work = (one.kind === 'begin' && childOf(source, one)) || one
-    const isNeeded =
-      (work.kind === 'child' && work.firstAt <= neededTo) || (work.endAt as number) <= neededTo
-    return canKeep(source, one) && (isFinished(source, work) || source.handles.has(one) || isNeeded)
-  }
-  // What was made after a result that the fork lacks may have followed from it.
-  const gapAt = ended.find((one) => !isKept(one))?.endAt ?? Infinity
-  const copy = new ForkCopy(source)
-  // A turn is the position of a result, so it changes when that result is copied. This maps the old positions to the new.
-  const turns = new Map<number | undefined, number>()
-  const toCall = (record: CallRecord): ForkCall => {
-    const turn = madeIn(record)
-    return { record, key: record.key, turn: turns.get(turn) ?? Math.min(turn, before.length - 1) }
-  }
-  const values = groupBy(
-    [...history.values.values()].filter(
-      ({ firstAt, key }) => firstAt >= before.length && !key.startsWith(cleanupPrefix),
-    ),
-    (value) => `${Math.max(turnOf(history, value), before.length - 1)}`,
-  )
-  function copyValues(at: number): void {
-    for (const { key, value, turn = at } of values.get(`${at}`) ?? [])
-      copy.append({ entry: { type: 'value', key, value, turn: turns.get(turn) ?? turn } })
-  }
-  copyValues(before.length - 1)
-  for (const record of ended.filter((one) => isKept(one) && madeIn(one) < gapAt)) {
-    copy.keep(toCall(record))
-    turns.set(record.endAt, copy.entries.length - 1)
-    if ((record.endAt as number) < Math.min(endAt, gapAt)) copyValues(record.endAt as number)
-  }
-  for (const record of [cut, ...later]) {
-    const isMade = record === cut || (concurrent.has(record) && madeIn(record) < gapAt)
-    // An unfinished child is listed to be checked for finished steps.
-    if (isMade || (hasBranches && record.kind === 'child')) copy.calls.set(record, toCall(record))
-  }
-  const repeated = [...later].filter((one) => hasBranches && getsNewId(source, copy, one))
-  return { copy, repeated }
-}
-
-const getsNewId = (source: ForkSource, { kept, calls }: ForkCopy, record: CallRecord): boolean =>
-  !kept.has(record) &&
-  (isFinished(source, record) || (isInDoubt(source, record) && !calls.has(record)))

@@ -5,9 +5,10 @@
  * For example, a run has charged a card, and is forked after that step. If the original then fails, it must not refund, because the
  * fork relies on the charge. If the fork fails too, the fork refunds.
  *
- * An original and its forks are the members of a `Ledger`. It names each step by a *reference*, and has three facts for each member:
+ * An original and its forks are the members of a `Ledger`. It names each step by a *reference*, and has these facts for each member:
  * - `copied`: the steps that it relies on besides its own. `shareSteps` adds them.
  * - `isReleased`: it has given up all of them. `claimSteps` sets this, and `reacquireSteps` takes it back for a `resume`.
+ * - `aborted`: the steps that it has given up although it completes, because its function has aborted them.
  * - `claimed`: the steps that it compensates. A step is claimed at most once, and only when no other member relies on it.
  *
  * Any member can be removed, so each has a replica of the ledger in its journal. A new version is written to the replicas in the
@@ -174,17 +175,8 @@ export async function claimSteps(
     if (self.isReleased || runs[index]?.job.lease !== run.job.lease) return ledger
     const shared = new Set(ledger.members.flatMap(({ copied }) => copied))
     const givenUp = references.filter((one) => shared.has(one))
-    // Of the steps given up, those stay free that no member has claimed, and on which no other member still relies.
-    const free = new Set(givenUp)
-    for (const [at, member] of ledger.members.entries()) {
-      for (const one of member.claimed) free.delete(one)
-      if (at === index || member.isReleased) continue
-      const aborted = new Set(member.aborted)
-      const own = givenUp.filter((one) => ownerIndexOf(one) === at)
-      for (const one of [...own, ...member.copied]) if (!aborted.has(one)) free.delete(one)
-    }
     return withMember(ledger, index, {
-      claimed: [...self.claimed, ...free],
+      claimed: [...self.claimed, ...findUnneeded(ledger, index, givenUp)],
       ...(run.history.stop === undefined ? { aborted: givenUp } : { isReleased: true }),
     })
   })
@@ -192,6 +184,19 @@ export async function claimSteps(
   const left = new Set(members.flatMap(({ copied }) => copied))
   for (const reference of members[index]?.claimed ?? []) left.delete(reference)
   return new Set(records.filter((record) => !left.has(referenceOf(run, record) ?? '')))
+}
+
+/** Of the steps that the member at `index` gives up, those that no member has claimed, and on which no other still relies. */
+function findUnneeded(ledger: Ledger, index: number, givenUp: readonly string[]): Set<string> {
+  const unneeded = new Set(givenUp)
+  for (const [at, member] of ledger.members.entries()) {
+    for (const one of member.claimed) unneeded.delete(one)
+    if (at === index || member.isReleased) continue
+    const aborted = new Set(member.aborted)
+    const own = givenUp.filter((one) => ownerIndexOf(one) === at)
+    for (const one of [...own, ...member.copied]) if (!aborted.has(one)) unneeded.delete(one)
+  }
+  return unneeded
 }
 
 /**
@@ -202,14 +207,13 @@ export async function reacquireSteps(client: JobClient, run: StoredRun): Promise
   const known = ledgerOf(run)
   if (known === undefined) return 0
   const index = indexOf(known, run.job)
+  /** The run's history as the last try has read it. `updateLedger` appends its writes to it. Unset if the run has changed. */
   let history: History | undefined
   await updateLedger(client, run, (ledger, runs) => {
     const current = runs[index]?.history
-    history =
-      ledger.version === known.version && current?.length === run.history.length
-        ? current
-        : undefined
-    return history ? withMember(ledger, index, { isReleased: false, aborted: [] }) : ledger
+    const isUnchanged = ledger.version === known.version && current?.length === run.history.length
+    history = isUnchanged ? current : undefined
+    return isUnchanged ? withMember(ledger, index, { isReleased: false, aborted: [] }) : ledger
   })
   return (history ?? run.history).length - run.history.length
 }

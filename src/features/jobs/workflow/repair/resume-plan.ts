@@ -1,9 +1,10 @@
 /**
  * Decides from a run's history which calls a `resume` executes again. It does no I/O. A plan has three parts:
  * - `keys`: calls that run again with their ids, so that other systems can deduplicate them. These are the failed calls, and those that
- *   the failure interrupted.
+ *   the failure interrupted. A child that has thrown its own error also repeats its finished steps for its parent.
  * - `undone`: steps that were compensated, and run again with new ids. Only a child that its parent resumes may have any.
- * - `markers`: finished steps that run again only if the function reaches them after the repair, such as those of a `finally` block.
+ * - `markers`: entries that reopen the waits which the failure aborted, and that mark finished steps, such as those of a `finally`
+ *   block, to run again if the function reaches them after the repair.
  */
 
 import { HoldfastError } from '../../../../core/errors/errors.ts'
@@ -136,23 +137,16 @@ function requireRepeatable(
   }
 }
 
-/** See the top of this file. */
-export interface ResumePlan extends Pick<ResumeEntry, 'keys' | 'undone'> {
-  readonly markers: readonly Entry[]
-}
-
 /**
- * @param isForParent a parent cannot take the result of a fork, so its child also repeats what was compensated.
- * @throws {HoldfastError} `cannot-resume`.
+ * The work that was compensated.
+ * @throws {HoldfastError} `cannot-resume`, unless each compensation has completed and a parent resumes the run.
  */
-export function planResume(run: StoredRun, isForParent: boolean): ResumePlan {
-  const { history } = run
-  const { id } = run.job
-  const { stop, parked, records } = history
-  if (history.hasCleanup) throw cannotResume(id, 'its onCancel handlers have run')
-  if (stop !== undefined && stop.error === undefined && !isForParent)
-    throw cannotResume(id, 'it was cancelled; begin a new run, or fork this one')
-  const work = listWork(history)
+function findUndoneWork(
+  run: StoredRun,
+  work: readonly CallRecord[],
+  isForParent: boolean,
+): CallRecord[] {
+  const { stop, records } = run.history
   const shared = findShared(run)
   function mayBeUndone(record: CallRecord): boolean {
     if (records.has(undoKey(record.key))) return true
@@ -165,21 +159,54 @@ export function planResume(run: StoredRun, isForParent: boolean): ResumePlan {
     const isCertain = records.get(undoKey(key))?.end === 'completed'
     if (isCertain && isForParent) continue
     const state = isCertain ? 'was compensated' : 'may have been compensated'
-    throw cannotResume(id, `${describeCall(key)} ${state}; ${forkAdvice(key)}`)
+    throw cannotResume(run.job.id, `${describeCall(key)} ${state}; ${forkAdvice(key)}`)
   }
-  requireRepeatable(run, work, new Set(undone))
-  const failedKeys = failedKeysOf(history)
-  // A child without an end, or a call that ended without success after the run had stopped.
-  const wasInterrupted = ({ child, endAt, isUnsuccessful }: CallRecord): boolean =>
-    endAt === undefined ? child !== undefined : isUnsuccessful && endAt > (stop?.at ?? Infinity)
-  // With the same results, a child that threw its own error would throw it again.
+  return undone
+}
+
+/** The calls that run again with their ids, besides those that have failed. */
+function findFurtherKeys(
+  history: History,
+  work: readonly CallRecord[],
+  failedKeys: readonly string[],
+  isForParent: boolean,
+): string[] {
+  const { stop } = history
+  function wasInterrupted({ child, endAt, isUnsuccessful }: CallRecord): boolean {
+    if (endAt === undefined) return child !== undefined
+    return isUnsuccessful && endAt > (stop?.at ?? Infinity)
+  }
   const isOwnError =
     failedKeys.length === 0 && stop?.error !== undefined && !isRunTimeout(stop.error)
-  const mustRecheck = ({ kind, end }: CallRecord): boolean =>
-    isForParent && isOwnError && kind === 'step' && end === 'completed'
-  const others = work.filter((record) => wasInterrupted(record) || mustRecheck(record))
-  const waits = isForParent && isOwnError ? findDecisiveWait(history) : []
-  const keys = new Set([...failedKeys, ...others.map(({ key }) => key), ...waits])
+  if (!isForParent || !isOwnError) return work.filter(wasInterrupted).map(({ key }) => key)
+  // With the same results, a child that threw its own error would throw it again.
+  const records = work.filter(
+    (one) => wasInterrupted(one) || (one.kind === 'step' && one.end === 'completed'),
+  )
+  return [...records.map(({ key }) => key), ...findDecisiveWait(history)]
+}
+
+/** See the top of this file. */
+export interface ResumePlan extends Pick<ResumeEntry, 'keys' | 'undone'> {
+  readonly markers: readonly Entry[]
+}
+
+/**
+ * @param isForParent a parent cannot take the result of a fork, so its child also repeats what was compensated.
+ * @throws {HoldfastError} `cannot-resume`.
+ */
+export function planResume(run: StoredRun, isForParent: boolean): ResumePlan {
+  const { history } = run
+  const { id } = run.job
+  const { stop, parked } = history
+  if (history.hasCleanup) throw cannotResume(id, 'its onCancel handlers have run')
+  if (stop !== undefined && stop.error === undefined && !isForParent)
+    throw cannotResume(id, 'it was cancelled; begin a new run, or fork this one')
+  const work = listWork(history)
+  const undone = findUndoneWork(run, work, isForParent)
+  requireRepeatable(run, work, new Set(undone))
+  const failedKeys = failedKeysOf(history)
+  const keys = new Set([...failedKeys, ...findFurtherKeys(history, work, failedKeys, isForParent)])
   for (const { key } of undone) keys.delete(key)
   const firstUndoneAt = undone[0]?.firstAt ?? Infinity
   return {

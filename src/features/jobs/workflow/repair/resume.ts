@@ -1,10 +1,10 @@
 /**
  * `retry` of a parked run and `resume` of a failed one. Both append entries that reopen the failed calls, and make the run due.
- * - A parked run has not ended, so `retryRun` only appends a `retry` entry.
+ * - A parked run has not ended, so `retryRun` appends a `retry` entry, with those for its children, and wakes the run.
  * - A failed run has ended. `resumeEndedRun` appends a `resume` entry and revives the job in one write, which fails if the journal has
  *   grown since it was read. `resume-plan.ts` chooses the calls that run again.
  *
- * A failed child keeps its id, so that its finished steps are not repeated. The command only checks that the child can continue
+ * A failed child that may have had an effect keeps its id, so that its finished steps are not repeated. The command only checks that the child can continue
  * (`planChild`). The parent's worker continues it later, so that a crash cannot separate the two.
  */
 
@@ -194,29 +194,48 @@ async function buildResumeEntries(
   const { markers, keys, undone } = planResume({ job, history }, isForParent)
   const children = await planChildren(client, job.id, history, keys)
   const atMs = wallMs(client)
-  const readInput = (): unknown => client.values.decodeInput(job)
-  const isChanged = call !== undefined && isOtherVersion({ job, history }, call.version)
-  const isNewVersion = isChanged && !hasFinishedWork(history)
-  // A child that the failure only interrupted stays on its version, as it would have without the failure.
-  if (isChanged && !isNewVersion && job.status === 'failed')
-    throw changedChildError(call.parentId, call.key, `version ${call.version}`)
-  // After `continueAsNew` the input is the child's own.
-  const mayGetInput = call !== undefined && !isChanged && history.continuations === 0
-  const isNewInput =
-    isNewVersion ||
-    (mayGetInput && !isSameValue(call.input, readCurrentInput({ readInput }, history)))
-  const moved: Entry[] = isNewVersion ? [{ type: 'version', version: call.version }] : []
+  const { input, version } = call ? findChanges(client, job, history, call) : unchanged
+  const moved: Entry[] = version === undefined ? [] : [{ type: 'version', version }]
   const resume: Entry = {
     type: 'resume',
     keys,
     undone,
-    ...(isNewInput && { input: { value: call?.input } }),
-    ...(isNewVersion && { isNewVersion }),
+    ...(input && { input }),
+    ...(version !== undefined && { isNewVersion: true }),
     isStrict: history.isStrict ?? isStrict === true,
     deadlineAtMs: timeoutMs && atMs + timeoutMs,
     atMs,
   }
   return children && [...markers, resume, ...moved, ...children]
+}
+
+/** What a resumed child takes over from the present call of its parent. */
+interface Changes {
+  readonly input?: { readonly value: unknown }
+  readonly version?: number
+}
+
+const unchanged: Changes = {}
+
+/** @throws {HoldfastError} `cannot-resume`: a failed child has finished work, and its parent now calls another version. */
+function findChanges(
+  client: JobClient,
+  job: StoredJob,
+  history: History,
+  call: ChildCall,
+): Changes {
+  const input = { value: call.input }
+  if (isOtherVersion({ job, history }, call.version)) {
+    if (!hasFinishedWork(history)) return { input, version: call.version }
+    if (job.status === 'failed')
+      throw changedChildError(call.parentId, call.key, `version ${call.version}`)
+    // A child that the failure only interrupted stays on its version, as it would have without the failure.
+    return unchanged
+  }
+  // After `continueAsNew` the input is the child's own.
+  if (history.continuations > 0) return unchanged
+  const current = readCurrentInput({ readInput: () => client.values.decodeInput(job) }, history)
+  return isSameValue(call.input, current) ? unchanged : { input }
 }
 
 /** @returns the entries that follow the command, or `undefined` if it has to wait for the end of a child. */
@@ -248,11 +267,14 @@ export async function planChildren(
  *
  * | the child | result |
  * | --- | --- |
- * | is still running | `reattached`: the parent waits for it. If it is stopping, `undefined`: the command must wait for its end. |
+ * | is still running | `reattached`: the parent waits for it. If it is stopping, or its call has ended, `undefined`: the command must wait for its end. |
  * | has completed meanwhile, or was cancelled on purpose | its end is copied to the parent |
- * | has had no effect | no entries: the worker begins a new child |
- * | may have had an effect, and belongs to a fork's original or is a run that is no longer stored | the command is refused |
- * | may have had an effect | `reattached`: the worker retries the job, or resumes the run, under the same id |
+ * | belongs to a fork's original, or is no longer stored | Without an effect, a new child. Otherwise the command is refused, except that the run's own job is `reattached`. |
+ * | has never run, and has no messages | a new child |
+ * | is a job | Without an effect, a new child. Otherwise `reattached`: the worker retries it under the same id. |
+ * | is a run | `reattached`, if it has lasting work or `isWorthResuming`: the worker resumes it. Otherwise a new child. |
+ *
+ * For a new child there are no entries, because the worker begins one for any open call that has none.
  *
  * @param continued gets a child that no other can replace.
  */

@@ -117,29 +117,47 @@ export async function startCheckedReplay(
     const before = copyHistory(run.client, run.about.id, history, at)
     const { replay, trace } = await startTracing(run, before)
     await replay.catchUp()
-    // The failed call is the one whose end the repair has changed.
-    const failed = trace.find(
-      ({ key }) =>
-        before.records.get(key)?.isUnsuccessful &&
-        history.records.get(key)?.endAt !== before.records.get(key)?.endAt,
-    )
     const replaced = new Set(followers.flatMap((one) => (one.replacedAfter === at ? one.key : [])))
     displaced.push(...trace.filter(({ key, name }) => replaced.has(key) && names.has(name)))
-    let isInLaterIteration = false
-    for (const call of trace) {
-      if (!names.has(call.name) || recordOf(history, call.key)?.repairedAt !== at) continue
-      isInLaterIteration ||= failed !== undefined && !isOtherPlace(call.frames, failed.frames)
-      // `flow.begin` has a record for the handle and one for the child. Both must be replaced together.
-      const workKey = replay.calls.get(call.key)?.plan.childKey ?? call.key
-      const keys = [...new Set([workKey, call.key])]
-      const isDetached = replay.calls.get(workKey)?.plan.child?.isDetached === true
-      stored.set(call.key, { ...call, keys, isDetached, isInLaterIteration })
-      const child = stored.get(workKey)
-      if (child !== undefined) stored.set(workKey, { ...child, keys })
-    }
+    const followed = trace.filter(
+      ({ key, name }) => names.has(name) && recordOf(history, key)?.repairedAt === at,
+    )
+    addStoredCalls(stored, followed, findRepairedCall(trace, before, history), replay)
   }
   const { replay, trace } = await startTracing(run, history, host)
   return { replay, reusedNames: new ReusedNames(replay, trace, stored, displaced) }
+}
+
+/** The failed call whose end a repair has changed. @param before the history up to that repair. */
+function findRepairedCall(
+  trace: readonly TracedCall[],
+  before: History,
+  history: History,
+): TracedCall | undefined {
+  return trace.find(({ key }) => {
+    const record = before.records.get(key)
+    return record?.isUnsuccessful && history.records.get(key)?.endAt !== record.endAt
+  })
+}
+
+/** @param followed the calls that followed `failed` in `replay`, in their order. */
+function addStoredCalls(
+  stored: Map<string, StoredCall>,
+  followed: readonly TracedCall[],
+  failed: TracedCall | undefined,
+  replay: Replay,
+): void {
+  let isInLaterIteration = false
+  for (const call of followed) {
+    isInLaterIteration ||= failed !== undefined && !isOtherPlace(call.frames, failed.frames)
+    // `flow.begin` has a record for the handle and one for the child. Both must be replaced together.
+    const workKey = replay.calls.get(call.key)?.plan.childKey ?? call.key
+    const keys = [...new Set([workKey, call.key])]
+    const isDetached = replay.calls.get(workKey)?.plan.child?.isDetached === true
+    stored.set(call.key, { ...call, keys, isDetached, isInLaterIteration })
+    const child = stored.get(workKey)
+    if (child !== undefined) stored.set(workKey, { ...child, keys })
+  }
 }
 
 export class ReusedNames {
@@ -185,12 +203,7 @@ export class ReusedNames {
     const builtOnTo = calls.findLastIndex((call) => firstAt(call) > call.turn)
     for (const [index, call] of calls.entries()) {
       const stored = this.#stored.get(call.key)
-      this.#made.set(call.key, call)
-      if (stored !== undefined && stored.after !== call.after) {
-        this.#moved.push(stored)
-        const isEarly = call.turn < (recordOf(history, call.key)?.repairedAt ?? firstTurn)
-        if (isEarly && isOtherPlace(call.frames, stored.frames)) this.#shifted.add(call.name)
-      }
+      this.#remember(call, stored)
       if (index <= builtOnTo) continue
       const difference =
         this.#checkDisplaced(call, stored) ??
@@ -204,6 +217,16 @@ export class ReusedNames {
       replay.halted = difference
       return
     }
+  }
+
+  /** Keeps `#made`, `#moved` and `#shifted` current. It sees every call, also one whose match is not checked. */
+  #remember(call: TracedCall, stored: StoredCall | undefined): void {
+    this.#made.set(call.key, call)
+    if (stored === undefined || stored.after === call.after) return
+    this.#moved.push(stored)
+    const repairedAt = recordOf(this.#replay.history, call.key)?.repairedAt ?? firstTurn
+    const isBeforeRepair = call.turn < repairedAt
+    if (isBeforeRepair && isOtherPlace(call.frames, stored.frames)) this.#shifted.add(call.name)
   }
 
   /** The function has reached a call whose record was given to another, so its work would run a second time. */
@@ -239,8 +262,9 @@ export class ReusedNames {
     if (isRepeat) return record?.isWork ? reusedName(stored.key) : this.#refuse(stored)
     if (isSameWork && record && !record.isPureWait) return ambiguousCall(stored.key)
     const { child, end } = record ?? {}
-    // The run must still be able to cancel an attached child.
-    if (child === undefined || end !== undefined || stored.isDetached) this.replaced = stored.keys
+    // The run must still be able to cancel an attached child, so its record is not replaced.
+    const hasRunningChild = child !== undefined && end === undefined && !stored.isDetached
+    if (!hasRunningChild) this.replaced = stored.keys
     return reusedName(stored.key)
   }
 
@@ -261,7 +285,10 @@ export class ReusedNames {
     return own && this.#refuse(own)
   }
 
-  /** A step that runs again takes no result, and a time or timer that has shifted repeats no work. */
+  /**
+   * Parks the run for a record that goes to the wrong call, unless that is harmless: a step that runs again takes no result, and a time
+   * or timer that has shifted repeats no work.
+   */
   #refuse({ key }: StoredCall): Difference | undefined {
     const { history } = this.#replay
     const record = recordOf(history, key)

@@ -46,6 +46,12 @@ export function encodeStreamRecord(
   return values.encodeEntry(id, subject, stored).value
 }
 
+/** Whether the journal's marker says that this effect is stored. */
+function isCovered({ turn, count }: Required<EffectsEntry>, marker?: EffectsEntry): boolean {
+  if (marker === undefined) return false
+  return turn < marker.turn || (turn === marker.turn && count <= (marker.count ?? count))
+}
+
 export class Effects {
   readonly #replay: Replay
   readonly #values: JobValues
@@ -138,17 +144,13 @@ export class Effects {
   ): void {
     const { turns, matcher, history } = this.#replay
     let effects: EffectsEntry | undefined
+    // Otherwise the caller is a step, which no replay repeats, so its effect needs no number.
     if (turns.isActive || this.#replay.runningAttempts === 0) {
       const { turn } = matcher
       const count = this.#last?.turn === turn ? this.#last.count + 1 : 1
       this.#last = { type: 'effects', turn, count }
       effects = this.#last
-      const stored = history.effects
-      if (
-        stored &&
-        (turn < stored.turn || (turn === stored.turn && count <= (stored.count ?? count)))
-      )
-        return
+      if (isCovered(this.#last, history.effects)) return
     }
     this.#tryPublish(what, () => this.#store(buildWrite(effects)))
   }

@@ -7,7 +7,8 @@
  *
  * It has two sides. `flow.ts` calls `acceptsCall`, `call`, `value` and `finish` on behalf of the function. A worker calls `start` once,
  * and then `catchUp` and `findDifference` whenever the history has grown. A replay is running until it has an `end` or is `halted`.
- * The function may run only inside a turn: outside one, it has awaited something that a replay could not repeat.
+ * The function runs inside turns. If it goes on outside one, it has awaited something that is not a flow call. That halts the replay,
+ * unless no call was pending, so that the order of results cannot depend on it.
  */
 
 import { errorText } from '../../../../core/errors/describe-error.ts'
@@ -247,6 +248,7 @@ export class Replay {
   call(kind: CallKind, name: string, buildPlan: (key: string) => CallPlan): Promise<unknown> {
     const last = this.calls.get(this.matcher.lastKey(kind, name) ?? '')
     // Concurrent calls of one name would be numbered by timing, so they are refused, unless the earlier one has lost a race.
+    // Sections of one key, and children whose handles the function has, may overlap.
     const mayOverlap = kind === 'exclusive' || last?.plan.hasHandle
     if (last?.state === 'pending' && !mayOverlap && !this.subscribers.supersede(last)) {
       throw new InvalidArgumentError(

@@ -1,6 +1,9 @@
 /**
  * Begins, resumes and cancels the children of a run. The parent's journal names a child before the child is added, so a worker that takes
  * over after a crash knows of every child that may exist.
+ *
+ * The planner runs these operations as activities. They do not wait for a child, which appends its end to the parent's journal.
+ * Each may be repeated after a crash or a lost response. Where no report may come, `childChecks` makes the planner look again.
  */
 
 import { outcomeOf } from '../../../../core/errors/errors.ts'
@@ -110,9 +113,11 @@ export function createChildren(
     journal.add({ type: 'ended', key, status: 'failed', error: toJobError(thrown), atMs: nowMs() })
   }
 
+  /** Removing a call from `children` tells the segment not to wait for its end: the child is gone or detached. */
   async function cancelOne(call: Call, find: ChildLookup, waitsForHandler: boolean): Promise<void> {
     const { child, previousEndId } = history.records.get(call.key) as CallRecord
     let target = call.plan.child?.target.client
+    // A deploy has removed the call or changed its target, so only the stored child shows what it is.
     if (target?.options.name !== child?.name || target === undefined) {
       const stored = await find(child as ChildAddress)
       if (stored.job !== undefined && !isAttachedChild(stored.job))
@@ -137,6 +142,7 @@ export function createChildren(
     if (isUnchanged) journal.add({ type: 'repeated', key: call.key })
   }
 
+  /** Acts only while the child still has the end that the repair saw (`previousEndId`), so a repeated call cannot run it twice. */
   async function resumeOne(call: Call): Promise<void> {
     const { client: target, version } = planOf(call).target
     const record = history.records.get(call.key) as CallRecord
@@ -154,6 +160,7 @@ export function createChildren(
     if (endIdOf(child) !== history.records.get(call.key)?.previousEndId)
       return recordEnd(target, child)
     if (isJob) return retryChildJob(call, target, child)
+    // A run that was cancelled during its delay still waits for the rest of it.
     const dueAtMs = child.createdAtMs + (planOf(call).options.delayMs ?? -Infinity)
     if (child.startedAtMs === undefined && dueAtMs > nowMs())
       return void childChecks.set(call, dueAtMs)

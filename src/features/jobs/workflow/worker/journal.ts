@@ -1,6 +1,9 @@
 /**
  * Keeps a `History` equal to the stored journal while a worker holds the run. An entry reaches the history only after the store
  * has it, and at the position that the store gave it. Tags and the values of streams are sent in the same writes, in order.
+ *
+ * `add` and `push` only queue. `sync` writes the queue in batches. Other processes append signals, cancels and the ends of children at any
+ * time, so the length that the store returns shows whether a batch directly follows the history. If not, the journal is read.
  */
 
 import { CapabilityMissingError } from '../../../../core/errors/errors.ts'
@@ -186,6 +189,7 @@ export class Journal {
       else output.push(item.output)
       effects = item.effects ?? effects
     }
+    // The marker is stored with the values and tags that it covers. It needs its count only if the queue has more of that turn.
     if (effects !== undefined) {
       const { type, turn } = effects
       const isPartial = this.#queue.find((item) => item.effects)?.effects?.turn === turn

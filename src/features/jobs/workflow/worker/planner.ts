@@ -86,6 +86,7 @@ export class Planner {
     return nextMs
   }
 
+  /** Forgets what is known of each child that is due for a check, so that `#reconcileChildren` handles it as a new one. */
   #queueDueChecks(nowMs: number): void {
     const { childChecks, children, cancelledChildren } = this.#execution
     for (const [call, dueMs] of childChecks) {
@@ -197,11 +198,14 @@ export class Planner {
       waits.remove(call)
       busy.get(call)?.abort(new CancelledError(`step "${call.name}" was aborted`))
     }
-    if (record?.end !== undefined && mustRepeat(call, record) && this.#mayRun(call, undefined)) {
+    if (record?.end !== undefined) {
+      if (!mustRepeat(call, record) || !this.#mayRun(call, undefined)) return
+      // A repair has marked the finished step. It starts in a later round, when this entry has reopened it.
       this.#journal.add({ type: 'repeated', key: call.key })
       this.todo.add(call)
+      return
     }
-    if (record?.end !== undefined || busy.has(call) || !this.#mayRun(call, record)) return
+    if (busy.has(call) || !this.#mayRun(call, record)) return
     if (record !== undefined && record.crashes >= crashesMax) {
       const reason = `the process was lost ${record.crashes} times during step "${call.name}"`
       this.parking ??= { cause: 'crashes', keys: [call.key], reason }
@@ -245,9 +249,9 @@ export class Planner {
       const isNew = !children.has(call) && call.plan.child !== undefined
       const isReattached = record.previousEndId !== undefined
       children.add(call)
-      const isAttached = isOver && this.parking === undefined && !call.plan.child?.isDetached
+      const endsWithRun = isOver && this.parking === undefined && !call.plan.child?.isDetached
       if (isNew && !isReattached && this.#mustVerifyChildren) toVerify.push(call)
-      else if (call.state === 'aborted' || isAttached) {
+      else if (call.state === 'aborted' || endsWithRun) {
         cancelledChildren.add(call)
         toCancel.push(call)
       } else if (isNew && isReattached) toResume.push(call)
@@ -284,6 +288,7 @@ export class Planner {
       if (isOpen && endAt === undefined && !isAdded) continue
       this.#begins.delete(call)
       if (!isOpen) continue
+      // A child that has run reports by a `child` entry. An `ended` entry means that it could not be added.
       const wasRefused =
         error !== undefined && replay.history.read(endAt as number).type === 'ended'
       if (wasRefused) this.#journal.add({ type: 'ended', key, atMs, status: 'failed', error })
@@ -340,6 +345,7 @@ export class Planner {
       // After a crash, this shows that none of the function's own steps was running.
       this.#journal.add({ type: 'started', key, atMs })
     } else if (record?.isUndone ?? (isWriting || plan.compensate !== undefined)) {
+      // A step that has a record needs no further entry, unless a repair has reset it to having had no effect.
       this.#journal.add({ type: 'started', key, atMs, ...undo })
     }
   }

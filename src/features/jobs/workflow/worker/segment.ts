@@ -6,6 +6,16 @@
  * 4. Start the steps, timers and children that the function has called.
  * 5. Wait for work in flight. If there is none, compensate or choose an exit: suspend, park, continue or end.
  * The function is never told of a suspension or a cancel. Its promises just never settle.
+ *
+ * The function's *end* is its return, throw or `continueAsNew`, and exists only in memory. A *stop* is a cancel or failure in the
+ * journal. A run goes through these phases:
+ *
+ * | phase | shown by | what may start |
+ * | --- | --- | --- |
+ * | forward | neither an end nor a stop | any call |
+ * | ended | `replay.end` | detached children and, unless it threw, steps that were not awaited. A throw is stored as a stop, or parks a run that is past its pivot. |
+ * | stopping | `replay.stop` | compensations, once the steps and attached children have ended |
+ * | cleanup | `matcher.isCleanup` | the calls of the `onCancel` handlers, which run in place of the function |
  */
 
 import { errorText } from '../../../../core/errors/describe-error.ts'
@@ -49,7 +59,7 @@ export class Segment {
   #planner: Planner
   #compensations: Compensations | undefined
   #blockedStep: Error | undefined
-  /** `#onEnd` and `#onStop` act once. A *stop* is a stored cancel or failure, and the *end* is that of the function. */
+  /** `#onEnd` and `#onStop` act once for each replay. `#onEnd` acts again when the `onCancel` handlers have ended. */
   #hasSeenEnd = false
   #hasSeenStop = false
   #hasTimedOut = false
@@ -101,6 +111,7 @@ export class Segment {
           await keys.releaseAll(this.#context, journal)
           continue
         }
+        // An exit is a conditional write. It fails if the journal has grown, and the new entries may then change the exit.
         if (await this.#exit(exit, conflicts)) {
           if (exit.kind === 'end' && exit.end.status === 'completed')
             keys.reportUnfinished(this.#context)
@@ -177,10 +188,7 @@ export class Segment {
     const difference = replay.findDifference()
     const isParking = difference !== undefined && (await mustPark(context, replay, difference))
     const nowMs = Math.floor(node.runtime.clock.wallMs())
-    if (replay.blockedStep !== undefined && replay.blockedStep !== this.#blockedStep) {
-      this.#blockedStep = replay.blockedStep
-      activities.abandonAt(nowMs + blockedStepGraceMs, replay.blockedStep)
-    }
+    this.#onBlockedStep(nowMs)
     this.#onStop()
     const isMatching = difference === undefined
     const isStopping = replay.stop !== undefined
@@ -220,6 +228,14 @@ export class Segment {
     if (exit.isYielding || isLongWait || claim.isDraining) return exit
     await activities.waitForChange(exit.untilMs)
     return undefined
+  }
+
+  /** A step has made a flow call and will never end, so the wait for the running steps gets a limit. */
+  #onBlockedStep(nowMs: number): void {
+    const { blockedStep } = this.#execution.replay
+    if (blockedStep === undefined || blockedStep === this.#blockedStep) return
+    this.#blockedStep = blockedStep
+    this.#activities.abandonAt(nowMs + blockedStepGraceMs, blockedStep)
   }
 
   #followUp(): Promise<boolean> {
@@ -268,6 +284,7 @@ export class Segment {
     this.#failure = undefined
   }
 
+  /** A parked run is replayed from time to time. It leaves that status as soon as it can start work or wait again. */
   #unpark(atMs: number): void {
     if (this.#history.parked === undefined) return
     const { node, about } = this.#context
@@ -285,8 +302,9 @@ export class Segment {
     this.#planner.parking = undefined
     this.#planner.reexamineAll()
     const { status, entries } = this.#context.claim.job
-    if (this.#history.parked === undefined && (status !== 'compensating' || stop.at >= entries))
-      this.#journal.status = 'compensating'
+    // The status that was read with the lease counts only if the stop is older than the lease.
+    const isStatusStored = status === 'compensating' && stop.at < entries
+    if (this.#history.parked === undefined && !isStatusStored) this.#journal.status = 'compensating'
     if (stop.error === undefined)
       this.#activities.abortAll(new CancelledError('the run was cancelled'))
   }
@@ -371,6 +389,7 @@ export class Segment {
     if (stop !== undefined) return this.#compensate(stop.error, nowMs)
     if (this.#failure !== undefined)
       return { kind: 'park', parking: toParking(this.#failure.thrown, replay) }
+    // Even a run that completes first compensates the calls that its function has aborted.
     const next = planner.hasAbortedUndo ? this.#nextCompensation(nowMs) : 'done'
     if (next !== 'done') return next
     if (this.#result !== undefined)

@@ -1,6 +1,17 @@
 /**
  * One attempt at a step or its compensation: it calls the user's code, and adds how that ended to the journal. Code cannot be
  * stopped, so an attempt that has timed out may continue, and its outcome is unknown.
+ *
+ * An attempt adds one entry, unless the lease is lost meanwhile:
+ *
+ * | the code | entry | then |
+ * | --- | --- | --- |
+ * | returns | `ended`, completed | the function gets the result |
+ * | throws, with attempts left | `failed`, with `retryAtMs` | the planner starts the next attempt at that time |
+ * | is cut short by a shutdown, or by a flow call inside a step | `failed`, uncounted | the same, without using an attempt |
+ * | refuses, throws an `invalid` error, or has no attempt left | `ended`, failed | the function gets the error, or a compensation parks the run |
+ *
+ * `abort` only aborts the signal that the code has got. `abandon` also stops waiting for the code.
  */
 
 import { isCausedByClosed } from '../../../../core/errors/causes.ts'
@@ -87,8 +98,9 @@ export class StepAttempt {
   #controller: AbortController | undefined
   #abortReason: Error | undefined
   /** Ends the wait for the user's code. */
-  #abort: ((error: Error) => void) | undefined
+  #stopWaiting: ((error: Error) => void) | undefined
   #isAbandoned = false
+  /** The code has returned, or is no longer waited for. */
   #isOver = false
   /** Why a value that it emitted cannot be stored. */
   #emitFailure: { readonly thrown: unknown } | undefined
@@ -131,7 +143,7 @@ export class StepAttempt {
   abandon(reason: Error): void {
     if (this.#isOver) return
     this.#isAbandoned = true
-    this.#abort?.(reason)
+    this.#stopWaiting?.(reason)
     this.abort(reason)
   }
 
@@ -243,7 +255,7 @@ export class StepAttempt {
   #withinTimeout<Result>(work: Promise<Result>): Promise<Result> {
     const { timeoutMs } = this.call.plan
     return new Promise((resolve, reject) => {
-      this.#abort = reject
+      this.#stopWaiting = reject
       if (timeoutMs === undefined) return void work.then(resolve, reject)
       const expire = (): void => {
         const message = `${this.#subject()} did not finish within ${timeoutMs} ms`
@@ -336,17 +348,9 @@ export class StepAttempt {
       (isNotSent || innerOutcomeOf(thrown) === 'invalid') &&
       !(plan.isSignal && isStoreMisconfigured(thrown))
     const isFinal = isRefused || wouldRepeat || failures >= attemptsMax
-    if (!isFinal) {
-      const { random } = this.#context.node.runtime
-      const delayMs = backoffMs(plan.backoff ?? defaultBackoff, random, 'workflow-retry', failures)
-      const retryMs = Math.ceil(Math.max(delayMs, retryAfterMsOf(thrown)))
-      const fields = this.#entryFields()
-      this.#journal.add({ type: 'failed', ...fields, error, retryAtMs: fields.atMs + retryMs })
-      const isRetried =
-        this.isUndo || (this.#replay.stop === undefined && this.call.state === 'pending')
-      this.#report(thrown, { attemptsMax, ...(isRetried ? { retryMs } : {}) })
-      return
-    }
+    if (!isFinal) return this.#recordRetry(thrown, error, failures, attemptsMax)
+
+    // A transaction may have committed although the attempt has failed. Only a refusal in the first attempt rules that out.
     const isCertain = isOwnRefusal(thrown) && this.#stepContext.attempt === 1
     const isTransaction = plan.transaction !== undefined && !this.isUndo
     const transaction = isTransaction && !isCertain ? await this.#resolveTransaction() : 'unknown'
@@ -364,6 +368,20 @@ export class StepAttempt {
       ...(transaction === 'rolled-back' ? { clean: true } : {}),
     })
     this.#report(thrown, { attemptsMax })
+  }
+
+  /** @param failures includes this one. */
+  #recordRetry(thrown: unknown, error: JobError, failures: number, attemptsMax: number): void {
+    const { random } = this.#context.node.runtime
+    const { backoff = defaultBackoff } = this.call.plan
+    const delayMs = backoffMs(backoff, random, 'workflow-retry', failures)
+    const retryMs = Math.ceil(Math.max(delayMs, retryAfterMsOf(thrown)))
+    const fields = this.#entryFields()
+    this.#journal.add({ type: 'failed', ...fields, error, retryAtMs: fields.atMs + retryMs })
+    // The planner starts no further attempt at an aborted step or in a stopping run, so the report promises none.
+    const isRetried =
+      this.isUndo || (this.#replay.stop === undefined && this.call.state === 'pending')
+    this.#report(thrown, { attemptsMax, ...(isRetried ? { retryMs } : {}) })
   }
 
   /** Finds out whether any attempt's transaction has committed, and prevents them from committing later. */

@@ -4,7 +4,7 @@
  *
  * The planner registers calls with `evaluate`, and then calls `findLost` and `settle`. A wait with a timeout is in both `#timers` and
  * `#messageWaits`, and ends by whichever came first: a message that was sent in time wins even if the worker sees it late. A wait
- * that has lost a race gets no message, which `LostWaits` decides.
+ * that has lost a race gets no message, or gets it only in `deliverHeldBack`. `LostWaits` decides which.
  */
 import type { LostWaits } from '../races/lost-waits.ts'
 import type { Call } from '../replay/call.ts'
