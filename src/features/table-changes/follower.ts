@@ -3,6 +3,13 @@
  *
  * One process polls, and the others stand by. Its claim only saves work, because batches may be applied twice. The claim is in the
  * follower's row and not a lease of the node, so that invalidation does not depend on a further engine.
+ *
+ * The follower's row has its cursor, `applied`. `head` is the last batch of the log. At the head, a poll first appends the rows of the
+ * triggers as a new batch (`change-log.ts`). It applies the batch, and only then moves the cursor, by compare-and-set.
+ *
+ * A follower with `onLag`, such as a cache, is also told when it is behind, so that its readers use the source meanwhile. If a backlog lasts
+ * for `catchUpMs`, or the triggers are missing, the cursor is set to `beforeLog`. Batches are then only appended, and when the backlog is
+ * over the follower gets one reset.
  */
 
 import type { HoldfastNode } from '../../core/ports/node.ts'
@@ -235,6 +242,7 @@ class Poller {
     await (hasTimeLimit ? this.#keepClaimDuring(apply(batch)) : apply(batch))
     this.#stuckAt = undefined
     await this.#moveCursor(applied, batch.number)
+    // This process has appended the batch, so it knows whether committed rows are left.
     if (applied === head)
       this.#caughtUpAt = this.#log.hasBacklog() ? Math.max(this.#caughtUpAt, head + 2) : 0
     onLag?.(batch.number < this.#caughtUpAt || !this.#table.state.hasTriggers)

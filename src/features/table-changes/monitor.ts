@@ -1,6 +1,9 @@
 /**
  * Watches the triggers of a table while the node runs. It installs them on a table that has replaced the followed one. It does
  * not restore them on the same table, because an operator may have removed them for an import.
+ *
+ * The *fingerprint* of the triggers changes when they are disabled or created again, and is absent while they do not work. Writes may have
+ * been missed after any such change, so `recordFingerprint` records a reset as soon as the triggers work.
  */
 import { ConfigurationError } from '../../core/errors/errors.ts'
 import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'

@@ -52,6 +52,7 @@ const jobsOf = (page: Page): readonly NewJob[] =>
 export async function addAll(client: JobClient, list: JobList): Promise<readonly Begun[]> {
   const validating = validatePages(list, 0)
   const isLate = catchRejection(validating, () => {}) // it is thrown below
+  // The call takes its place among the other calls with these keys now, and waits for its turn below.
   const writes =
     list.pages.length > 1
       ? [client.writes.beginMany(list.keys, 'add')]

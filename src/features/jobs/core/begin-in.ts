@@ -91,6 +91,7 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
   // A node that is never started may call `beginIn` long after a deploy has replaced its files. `route` reports a failure.
   if (mayUseOutbox) loadOutbox().catch(() => {})
 
+  /** Inserts the job itself if the store is in the transaction's database, and otherwise a row of the outbox. It is synchronous if `tx` is. */
   function write(
     tx: Transaction,
     job: NewJob,
@@ -100,12 +101,14 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
     const { dialect, sync } = statementRunner(tx)
     const isDown = store instanceof UnavailableError
     if (isDown && sender?.dialect !== dialect) {
+      // The next call tries to open the store again.
       route.forget()
       throw store
     }
     if (!isDown) requireOptionSupport(store, name, job)
     const addIn = !isDown && store.database?.dialect === dialect ? store.addIn : undefined
     if (addIn !== undefined && sender?.dialect !== dialect) {
+      // The driver reports through these callbacks what it has written, and a notification that it sends beside the transaction.
       let wakeUp: Promise<void> | undefined
       const waitFor = (sending: Promise<void>): void => {
         wakeUp = sending

@@ -1,5 +1,15 @@
 /**
  * `cancelAll`, `retryAll` and `discardAll`: one command for each job that `list` finds, in batches.
+ *
+ * The command must change the jobs that matched at the time of the call and no later ones, while workers and producers go on. The store
+ * has no snapshot, and lists by the time at which a job got its status. So the command reads the newest such time first (`newestMs`), which
+ * is a bound by the store's own clock:
+ * 1. It waits until the jobs that had committed to the outbox are relayed. They are stored after the bound, but count.
+ * 2. It changes the jobs up to the bound.
+ * 3. A job that has changed its status meanwhile, as from `waiting` to `running`, has moved beyond the bound. With `followsMoves`, further
+ *    passes list those jobs, and change the ones that must have matched before.
+ *
+ * The command is not atomic. If it fails after a change, the outcome is `unknown`, and the error has the count.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -62,7 +72,9 @@ export async function applyToAll(
   const calledAtMs = node.runtime.clock.wallMs()
   const store = await limitRead(node, filter.signal, client.open)
   const { limit = Number.MAX_SAFE_INTEGER, signal, fromMs = 0 } = filter
+  /** How many jobs have been changed. */
   let count = 0
+  /** A batch is in flight, so `count` may still grow. */
   let isWriting = false
 
   function list(changes: Filter): AsyncIterable<StoredJob> {
@@ -97,6 +109,7 @@ export async function applyToAll(
   const readsAhead =
     followsMoves && (fromMs > 0 || filter.toMs !== undefined || !hasAll(command.statuses))
 
+  /** Changes the selected jobs in batches. With `readsAhead`, it first lists as many as it may hold in memory. */
   async function applyToEach(
     jobs: AsyncIterable<StoredJob>,
     isSelected: (job: StoredJob) => boolean,
@@ -114,7 +127,8 @@ export async function applyToAll(
       if (!isSelected(job)) continue
       selected.push(job)
       length += readAhead.jobLength + job.input.length
-      if (readsAhead ? length >= readAhead.lengthMax : selected.length === batchMax) await flush()
+      const isFull = readsAhead ? length >= readAhead.lengthMax : selected.length === batchMax
+      if (isFull) await flush()
     }
     await flush()
   }
@@ -152,15 +166,15 @@ export async function applyToAll(
       (job) => job.changedAtMs <= newestMs || wasInOutbox(job),
     )
     if (!followsMoves || !hasAll(unstarted) || filter.after !== undefined) return count
-    for (let passes = 1, before = -1; passes < passesMax && count > before; passes += 1) {
-      before = count
-      if (count >= limit) break
+    for (let passes = 1; passes < passesMax && count < limit; passes += 1) {
+      const countBefore = count
       await applyToEach(
         list({ ...unlimited, fromMs: Math.max(fromMs, newestMs) }),
         (job) => hadMatched(job, newestMs) || wasInOutbox(job),
         async (job, from) =>
           !(await wasRetriedAfter(client, job, calledAtMs)) && command.apply(job, from),
       )
+      if (count === countBefore) break
     }
     return count
   }

@@ -41,6 +41,7 @@ export function parseLaterEndKey(key: string): { childId: string; endId: string 
   return childId === undefined ? undefined : { childId, endId }
 }
 
+/** A run's error is stored in the form that earlier releases read from a journal. */
 const forOlderParents = (end: ChildEntry['end']): ChildEntry['end'] =>
   end.status === 'failed' ? { ...end, error: toJournalError(end.error) } : end
 
@@ -72,14 +73,11 @@ export function createParentNotifier(
           const entry = values.encodeEntry(id, `result of the child "${child.id}"`, ended, key)
           const entries = [entry]
           const woken = await write({ id, entries, move: { to: 'wake' } })
-          if (
-            woken.outcome !== 'refused' ||
-            woken.status === 'completed' ||
-            end.status !== 'completed'
-          )
-            return woken
-          // The parent may be resumed or forked after this child has expired, or just now.
+          if (woken.outcome !== 'refused') return woken
+          // The parent has ended. Unless it has completed, it needs a result if it is resumed or forked after this child has expired.
+          if (woken.status === 'completed' || end.status !== 'completed') return woken
           const kept = await write({ id, entries, from: [woken.status], evenIfEnded: true })
+          // A second refusal means that it has been resumed just now.
           return kept.outcome === 'refused' ? write({ id, entries, move: { to: 'wake' } }) : kept
         }
         const report = (ended: typeof child, key: string): Promise<WriteResult> => {
@@ -94,6 +92,7 @@ export function createParentNotifier(
             },
           )
         }
+        // The parent has an end of this child already. Either this call is a repeat, or the child was retried and has ended again.
         if ((await report(child, parent.key)).outcome === 'repeated') {
           const [current] = await (await open()).get(name, [child.id])
           if (current?.state !== 'reporting') return true

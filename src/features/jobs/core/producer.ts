@@ -110,12 +110,10 @@ export function createProducer(
     requireOptions(`options of ${method}`, options)
     checkOptionNames(node, method, options, names)
   }
-  const [beginSubject, allSubject, inSubject, runSubject] = [
-    'begin',
-    'beginAll',
-    'beginIn',
-    'run',
-  ].map((method) => `${method}() of ${subject}`) as [string, string, string, string]
+  const beginSubject = `begin() of ${subject}`
+  const allSubject = `beginAll() of ${subject}`
+  const inSubject = `beginIn() of ${subject}`
+  const runSubject = `run() of ${subject}`
 
   const methods: Beginning<unknown, unknown, JobBeginOptions> = {
     async begin(input, options) {
@@ -124,6 +122,7 @@ export function createProducer(
       const key = options && orderKey(options)
       if (key !== undefined || job instanceof Promise || writes.hasMany())
         return writes.run(key, 'add', job, client.add)
+      // The usual job has no call to wait for. It is only counted, so that a shutdown waits for it.
       const end = writes.calls.begin()
       try {
         return await client.add(job)
@@ -163,6 +162,7 @@ export function createProducer(
       const [job, validation] = prepareAndValidate(input, options)
       const validated = validation instanceof Promise ? validation.then(() => job) : job
       let { id } = job
+      // Later calls with this id wait only until the job is stored, and not until it has ended.
       const ending = writes.run(orderKey(options), 'add', validated, (_, end) =>
         client.run(job, options, (storedId) => {
           id = storedId
@@ -212,10 +212,12 @@ export function prepareJob(
   const encodedInput = client.values.encodeInput(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
   const isVersionNegated = isRun || (attemptsMax ?? backoff ?? timeoutMs) !== undefined
+  const storedVersion = isVersionNegated ? -version : version
+  // Stored format: see `JobMeta`. A field that is `undefined` is left out.
   const meta = JSON.stringify({
     traceparent: trace?.traceparent,
     tracestate: trace?.tracestate,
-    version: isVersionNegated ? -version : version === 1 ? undefined : version,
+    version: storedVersion === 1 ? undefined : storedVersion,
     isStrict: isRun || undefined,
     isValidated: (isRun && extras.isValidated) || undefined,
     attemptsMax,

@@ -1,9 +1,6 @@
 /**
- * Two background tasks of one name, which share no state:
- * - Trimming enforces `retainedMax` after jobs have ended in this process. `untrimmed` has the statuses that may be over their limit,
- *   and `trimTimer` is set from when a trim is scheduled until it has finished.
- * - Renewal keeps expired jobs readable while a caller waits for their results. It tells the store again and again to delay their
- *   deletion, and ends by itself when `readers` is 0.
+ * Two background tasks of one name. `Trimmer` enforces `retainedMax` after jobs have ended in this process. `ExpiredJobKeeper` keeps
+ * expired jobs readable while a caller waits for their results.
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { deletionDelayMs } from '../../../core/ports/jobs/job-admin.ts'
@@ -37,120 +34,188 @@ const trimPause = { minMs: 50, factor: 10, afterFailureMs: 5_000 } as const
 const trimBatch = { share: 0.05, waitMaxMs: 1_000 } as const
 const renewal = { everyMs: deletionDelayMs / 2, afterFailureMs: 100 } as const
 const lastTrimMs = 2_000
+const background = { background: true }
 
 export function createRetention(
-  { node, name, kind, retainedMax, retainedFailedMax }: RetentionOptions,
+  options: RetentionOptions,
   open: () => Promise<JobStore>,
 ): Retention {
-  const { clock, timers } = node.runtime
-  const background = { background: true }
-  const limitOf = (status: EndStatus): number | undefined =>
-    status === 'failed' ? retainedFailedMax : retainedMax
-  const untrimmed = new Set<EndStatus>()
-  /** When each recently ended job may be trimmed, starting with the oldest job that must still be kept. */
-  const protectedUntilMs: number[] = []
-  let trimTimer: Timer | undefined
-  let trimming: Promise<void> | undefined
-  let pauseMs: number = trimPause.minMs
-  let trimmedAtMs = Number.NEGATIVE_INFINITY
-  /** The number of jobs that have ended since the last trim, as a fraction of their limit. */
-  let endedShare = 0
-  let readers = 0
-  let renewTimer: Timer | undefined
-  let renewFailures = 0
+  const { node, name, kind, retainedMax, retainedFailedMax } = options
   let isClosed = false
-
   function reportFailure(error: unknown): void {
     if (!isClosed) node.observer.event('jobRetentionFailed', { kind, name, ...errorFields(error) })
   }
+  const trimmer = new Trimmer(options, open, reportFailure)
+  const keeper = new ExpiredJobKeeper(options, reportFailure)
+  const trimSoon: Retention['trimSoon'] = (status, keptForMs) => trimmer.onEnded(status, keptForMs)
+  return {
+    ...((retainedMax ?? retainedFailedMax) !== undefined && { trimSoon }),
+    keepExpired: (store) => keeper.addReader(store),
+    close() {
+      isClosed = true
+      keeper.close()
+      return trimmer.close()
+    },
+  }
+}
 
-  async function trim(): Promise<void> {
-    const statuses = [...untrimmed]
-    const firstProtected = protectedUntilMs.findIndex((untilMs) => untilMs > clock.monotonicMs())
+/** Runs one trim at a time, and schedules the next when it has finished. */
+class Trimmer {
+  readonly #options: RetentionOptions
+  readonly #open: () => Promise<JobStore>
+  readonly #reportFailure: (error: unknown) => void
+  /** The statuses that may be over their limit. */
+  readonly #untrimmed = new Set<EndStatus>()
+  /** When each recently ended job may be trimmed, starting with the oldest job that must still be kept. */
+  readonly #protectedUntilMs: number[] = []
+  /** Set from when a trim is scheduled until it has finished. */
+  #timer: Timer | undefined
+  #trimming: Promise<void> | undefined
+  #pauseMs: number = trimPause.minMs
+  #trimmedAtMs = Number.NEGATIVE_INFINITY
+  /** The number of jobs that have ended since the last trim, as a fraction of their limit. */
+  #endedShare = 0
+  #isClosed = false
+
+  constructor(
+    options: RetentionOptions,
+    open: () => Promise<JobStore>,
+    reportFailure: (error: unknown) => void,
+  ) {
+    this.#options = options
+    this.#open = open
+    this.#reportFailure = reportFailure
+  }
+
+  onEnded(status: EndStatus, keptForMs = 0): void {
+    const limit = this.#limitOf(status)
+    if (limit === undefined) return
+    this.#endedShare += 1 / limit
+    // A trim keeps the newest jobs by number, so each job that ends after a protected one must be counted too.
+    if (keptForMs > 0 || this.#protectedUntilMs.length > 0)
+      this.#protectedUntilMs.push(this.#nowMs() + keptForMs)
+    this.#untrimmed.add(status)
+    this.#schedule()
+  }
+
+  /** Runs a scheduled trim now. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    if (this.#timer === undefined) return
+    this.#timer.cancel()
+    const last = Promise.all([this.#trimming, this.#trim()])
+    await settledWithin(this.#options.node.runtime.timers, lastTrimMs, last)
+  }
+
+  #limitOf(status: EndStatus): number | undefined {
+    return status === 'failed' ? this.#options.retainedFailedMax : this.#options.retainedMax
+  }
+
+  #nowMs(): number {
+    return this.#options.node.runtime.clock.monotonicMs()
+  }
+
+  #schedule(): void {
+    if (this.#timer !== undefined || this.#untrimmed.size === 0 || this.#isClosed) return
+    this.#setTimer(Math.min(this.#pauseMs, trimPause.afterFailureMs))
+  }
+
+  #setTimer(delayMs: number): void {
+    const { timers } = this.#options.node.runtime
+    this.#timer = timers.schedule(delayMs, () => this.#onTimer(), background)
+  }
+
+  #onTimer(): void {
+    const nowMs = this.#nowMs()
+    const isBatchSmall = this.#endedShare < trimBatch.share
+    if (isBatchSmall && nowMs < this.#trimmedAtMs + trimBatch.waitMaxMs) {
+      this.#setTimer(2 * trimPause.minMs)
+      return
+    }
+    this.#trimmedAtMs = nowMs
+    this.#endedShare = 0
+    this.#trimming = this.#trim().then(() => {
+      this.#timer = undefined
+      this.#schedule()
+    })
+  }
+
+  /** Never rejects. */
+  async #trim(): Promise<void> {
+    const statuses = [...this.#untrimmed]
+    const protectedUntilMs = this.#protectedUntilMs
+    const firstProtected = protectedUntilMs.findIndex((untilMs) => untilMs > this.#nowMs())
     protectedUntilMs.splice(0, firstProtected === -1 ? protectedUntilMs.length : firstProtected)
-    // While jobs are protected, more than the limit are kept, so the statuses need a further trim afterwards.
-    if (protectedUntilMs.length === 0) untrimmed.clear()
+    // While jobs are protected, more than the limit may be kept, so the statuses need a further trim afterwards.
+    if (protectedUntilMs.length === 0) this.#untrimmed.clear()
     try {
-      const { admin } = await open()
+      const { admin } = await this.#open()
       for (const status of statuses) {
         for (let hasMore = true; hasMore; ) {
-          const beganMs = clock.monotonicMs()
-          const keep = Math.max(limitOf(status) as number, protectedUntilMs.length)
-          hasMore = (await admin?.trim(name, status, keep)) === true && !isClosed
-          pauseMs =
-            (protectedUntilMs.length === 0 ? trimPause.minMs : 1_000) +
-            trimPause.factor * (clock.monotonicMs() - beganMs)
+          const beganMs = this.#nowMs()
+          const keep = Math.max(this.#limitOf(status) as number, protectedUntilMs.length)
+          const isPartial = await admin?.trim(this.#options.name, status, keep)
+          hasMore = isPartial === true && !this.#isClosed
+          const baseMs = protectedUntilMs.length === 0 ? trimPause.minMs : 1_000
+          this.#pauseMs = baseMs + trimPause.factor * (this.#nowMs() - beganMs)
         }
       }
     } catch (error) {
-      for (const status of statuses) untrimmed.add(status)
-      pauseMs = trimPause.afterFailureMs
-      reportFailure(error)
+      for (const status of statuses) this.#untrimmed.add(status)
+      this.#pauseMs = trimPause.afterFailureMs
+      this.#reportFailure(error)
+    }
+  }
+}
+
+/** Tells the store again and again to delay the deletion of expired jobs. It stops at the first renewal that finds no reader. */
+class ExpiredJobKeeper {
+  readonly #options: RetentionOptions
+  readonly #reportFailure: (error: unknown) => void
+  #readers = 0
+  #timer: Timer | undefined
+  #failures = 0
+  #isClosed = false
+
+  constructor(options: RetentionOptions, reportFailure: (error: unknown) => void) {
+    this.#options = options
+    this.#reportFailure = reportFailure
+  }
+
+  /** @returns the function that removes the reader. */
+  addReader(store: JobStore): () => void {
+    this.#readers += 1
+    if (this.#timer === undefined) this.#renew(store)
+    return () => {
+      this.#readers -= 1
     }
   }
 
-  function scheduleTrim(): void {
-    if (trimTimer !== undefined || untrimmed.size === 0 || isClosed) return
-    const run = (): void => {
-      const nowMs = clock.monotonicMs()
-      if (endedShare < trimBatch.share && nowMs < trimmedAtMs + trimBatch.waitMaxMs) {
-        trimTimer = timers.schedule(2 * trimPause.minMs, run, background)
-        return
-      }
-      trimmedAtMs = nowMs
-      endedShare = 0
-      trimming = trim().then(() => {
-        trimTimer = undefined
-        scheduleTrim()
-      })
-    }
-    trimTimer = timers.schedule(Math.min(pauseMs, trimPause.afterFailureMs), run, background)
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
   }
 
-  function renew(store: JobStore): void {
-    renewTimer = undefined
-    if (readers === 0 || isClosed || store.admin === undefined) return
-    const renewIn = (delayMs: number): void => {
-      renewTimer?.cancel()
-      renewTimer = timers.schedule(delayMs, () => renew(store), background)
-    }
-    renewIn(renewal.everyMs)
-    store.admin.keepExpired(name).then(
+  #renew(store: JobStore): void {
+    this.#timer = undefined
+    if (this.#readers === 0 || this.#isClosed || store.admin === undefined) return
+    this.#renewIn(store, renewal.everyMs)
+    store.admin.keepExpired(this.#options.name).then(
       () => {
-        renewFailures = 0
+        this.#failures = 0
       },
       (error: unknown) => {
-        if (renewFailures === 0) reportFailure(error)
-        renewIn(Math.min(trimPause.afterFailureMs, renewal.afterFailureMs * 2 ** renewFailures++))
+        if (this.#failures === 0) this.#reportFailure(error)
+        const retryMs = renewal.afterFailureMs * 2 ** this.#failures
+        this.#failures += 1
+        this.#renewIn(store, Math.min(trimPause.afterFailureMs, retryMs))
       },
     )
   }
 
-  function trimSoon(status: EndStatus, keptForMs = 0): void {
-    const limit = limitOf(status)
-    if (limit === undefined) return
-    endedShare += 1 / limit
-    // A trim keeps the newest jobs by number, so each job that ends after a protected one must be counted too.
-    if (keptForMs > 0 || protectedUntilMs.length > 0)
-      protectedUntilMs.push(clock.monotonicMs() + keptForMs)
-    untrimmed.add(status)
-    scheduleTrim()
-  }
-
-  return {
-    ...((retainedMax ?? retainedFailedMax) !== undefined && { trimSoon }),
-    keepExpired(store) {
-      readers += 1
-      if (renewTimer === undefined) renew(store)
-      return () => void readers--
-    },
-    async close() {
-      isClosed = true
-      renewTimer?.cancel()
-      trimTimer?.cancel()
-      if (trimTimer === undefined) return
-      const last = Promise.all([trimming, trim()])
-      await settledWithin(timers, lastTrimMs, last)
-    },
+  #renewIn(store: JobStore, delayMs: number): void {
+    const { timers } = this.#options.node.runtime
+    this.#timer?.cancel()
+    this.#timer = timers.schedule(delayMs, () => this.#renew(store), background)
   }
 }

@@ -1,5 +1,12 @@
 /**
  * Runs one attempt of a job: decodes the input, calls the handler, and stores the outcome.
+ *
+ * The first of these that applies decides what is stored:
+ * 1. The job was asked to stop, so it ends as `cancelled`.
+ * 2. The handler has asked to run later, so the job is released with its attempt refunded.
+ * 3. The handler has failed after its lease was lost, which counts as a crash under `crashesMax`.
+ * 4. The handler has returned, so the job completes. A child does so only if no cancel has come first.
+ * 5. The handler has failed, and `failure.ts` retries or fails the job. So does a result or error that the store refuses.
  */
 
 import {
@@ -91,17 +98,17 @@ export async function runAttempt(
       } else if (!isReleased(claim)) await storeFailure(config, claim, outcome, startedAtMs)
     } catch (error) {
       if (!isRefusedValue(error)) throw error
-      const [what, finalOutcome] =
-        'end' in outcome ? (['result', 'unknown'] as const) : ['error', outcome.finalOutcome]
-      await storeFailure(
-        config,
-        claim,
-        { error: toStorableError(`its ${what}`, error), finalOutcome },
-        startedAtMs,
-      )
+      await storeFailure(config, claim, toRefusedFailure(outcome, error), startedAtMs)
     }
   }
   notifyProbe('stored')
+}
+
+/** The failure to store in place of an outcome that the store has refused. The work of a result is done, so that is not retried. */
+function toRefusedFailure(outcome: { readonly end: StoredEnd } | Failure, cause: unknown): Failure {
+  if ('end' in outcome)
+    return { error: toStorableError('its result', cause), finalOutcome: 'unknown' }
+  return { error: toStorableError('its error', cause), finalOutcome: outcome.finalOutcome }
 }
 
 /** A shutdown queues the release before it aborts the handler, so the handler's error is no failed attempt. */

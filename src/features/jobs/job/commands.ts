@@ -48,12 +48,11 @@ export async function cancelJob(
   const from = [cancelOptions?.status ?? activeStatuses].flat()
   for (const status of from) requireOneOf(`status of ${subject}`, status, activeStatuses)
   if (from.length === 0) return false
+  // A queued job is cancelled by one write. A running one is read first, because a child of a run may only be asked to stop.
   const queued = from.filter((status) => status !== 'running')
   let result = queued.length > 0 ? await client.cancel(id, queued) : undefined
-  if (
-    result === undefined ||
-    (result.outcome === 'refused' && result.status === 'running' && from.includes('running'))
-  ) {
+  const isRunning = result?.outcome === 'refused' && result.status === 'running'
+  if (result === undefined || (isRunning && from.includes('running'))) {
     const stored = await client.getStored(id)
     if (stored && (await cancelStoredJob(client, stored, from, true))) return true
     result = await client.cancel(id, from)
@@ -105,12 +104,10 @@ export async function writeRetry(
   // Only the store knows the key of a job that release 0.4 or SQL has begun.
   const unique = hasKey && key === undefined ? undefined : { key }
   const result = await client.write({ ...write, id, move: { to: 'retry', unique } })
-  if (
-    result.outcome !== 'refused' ||
-    result.state !== 'ended' ||
-    !write.from?.includes(result.status)
-  )
-    return result
+  // If the job is in a status that the write accepts, only its unique key can have caused a refusal.
+  const isKeyHeld =
+    result.outcome === 'refused' && result.state === 'ended' && write.from?.includes(result.status)
+  if (!isKeyHeld) return result
   const message = `"${id}" of ${client.subject} cannot run again while another holds its unique key; wait until that one has ended, or cancel it`
   throw new HoldfastError('unique-key-held', 'not-applied', message, { details: { id, key } })
 }

@@ -1,6 +1,10 @@
 /**
  * The polling loop of a schedule, which waits for the next due time and tries to claim it. A lease identifies the owner of a
  * run. The record lists the unfinished runs, so that another process can repeat them after a crash.
+ *
+ * Each poll reads the record, and does one of two things:
+ * - If a time is due and `overlap` leaves room, it takes the lease of a free *slot*, and adds the run to the record by compare-and-set.
+ * - Otherwise it looks at the open runs. It takes over those whose leases are free, and with `replace` aborts its own if the next is due.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'

@@ -328,7 +328,11 @@ async function toStoredSchedule(
   }
 }
 
-/** @returns `undefined` on a conflict. */
+/**
+ * Merges the desired schedule with the stored one. Programs call `set` at every start, so that must neither skip nor repeat a run: with the
+ * same timing the position stays, and the last job, a pause and a requested run stay in any case.
+ * @returns `undefined` on a conflict.
+ */
 export async function storeSchedule(
   config: Pick<ScheduleSetConfig, 'node' | 'name' | 'subject' | 'space' | 'timesOf'>,
   records: RecordStore,

@@ -96,6 +96,7 @@ export async function installTriggers(table: FollowedTable): Promise<void> {
   await ensureSchema(node, migrate ? database : { ...database, migrate }, changeSchema)
   if (!migrate || repairs.length === 0) return
 
+  /** Inspects the table again, because another process may have repaired it meanwhile. */
   async function repair(run: DatabaseStore['run']): Promise<void> {
     const queries = createQueries(node.runtime, { dialect: database.dialect, run })
     const before = await inspectTable({ ...table, queries })

@@ -49,6 +49,15 @@ const bodyOf = (
   RETURN NULL;
 END`
 
+/**
+ * One block that is safe to repeat, because migration tools run it too. In this order, it:
+ * 1. returns if both triggers are enabled and their function is current;
+ * 2. checks that this user may insert changes and read the key columns;
+ * 3. creates the function, and then replaces the placeholder oid in it by the table's (see `withPlanDependency`);
+ * 4. fixes the function's search path, since it runs as its owner, and the settings on which the text of a key depends;
+ * 5. lets only the table's owner execute it, besides its own;
+ * 6. creates and enables the triggers for rows and for TRUNCATE.
+ */
 function create(feed: Feed): readonly string[] {
   const name = prefixOf(feed)
   const table = tableOf('postgres', feed)
@@ -125,6 +134,7 @@ export const postgresTriggers: TriggerEngine = {
     )
     const keyColumns = columns.filter(({ name }) => feed.columns.includes(String(name)))
     const own = triggers.filter(({ name }) => String(name).startsWith(prefixOf(feed)))
+    // `tgenabled` is A for always, and O for all sessions except those of a replica.
     const allAre = (states: string): boolean =>
       new Set(own.map(({ name }) => name)).size === 2 &&
       own.every(({ state }) => states.includes(String(state)))

@@ -9,7 +9,7 @@
  * | --- | --- | --- | --- | --- |
  * | free | unset | yes | no limit | at a refusal: `#close` |
  * | closed | set | no | 0 | when its line calls `wake`, or at the recheck |
- * | trying | set | yes | `#window` | at a refusal, or when the window has outgrown its maximum: `reset` |
+ * | trying | set | yes | `#window`, or 0 until its leased jobs are decided | at a refusal, or by `reset` when the window has outgrown its maximum or the group is empty |
  *
  * A *line* is the queue of the closed groups that wait for one quota (`lines.ts`). A group's `ticket` is its place there.
  */

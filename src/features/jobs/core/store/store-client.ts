@@ -213,7 +213,12 @@ async function addWithKeys(
   options: BatchOptions,
 ): Promise<readonly (AddResult | Locked | Error)[]> {
   const ids = new Set<string>()
-  const distinct = jobs.filter(({ name, job }) => ids.size < ids.add(`${name}\0${job.id}`).size)
+  const distinct: NamedJob[] = []
+  for (const named of jobs) {
+    const id = `${named.name}\0${named.job.id}`
+    if (!ids.has(id)) distinct.push(named)
+    ids.add(id)
+  }
   const results = await batch.add(distinct, options)
   const replaced = new Map<string, AddResult>()
   let next = 0

@@ -2,6 +2,10 @@
  * Tracks the status of the jobs that callers wait for or watch. One loop reads them all together after a store notification or
  * a local change, and polls in case a notification is lost. Workers in this process publish their changes directly, so their
  * jobs need no read.
+ *
+ * A job is skipped in a read while a local worker holds it (`leaseCounts`), or until the `readFromMs` of one of its listeners. That time is
+ * set where a local worker will probably publish the job soon, and is only an optimization. A published state is newer than the result of
+ * any read that was in flight at that moment, so such a result is dropped.
  */
 
 import type { JobStore } from '../../../../core/ports/jobs/job-store.ts'
@@ -173,6 +177,7 @@ export function createStatusPoller(
     },
     publish(job) {
       if (!byId.has(job.id)) return
+      // `run` subscribes before its job is stored. Its input keeps it from taking the state of another job with that id.
       const listeners = [...(byId.get(job.id) ?? [])].filter(
         ({ input = job.input }) => input === job.input,
       )

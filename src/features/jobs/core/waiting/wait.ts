@@ -74,7 +74,9 @@ function subscribe(
   let isAliasResolved = false
   /** Tells the job from a later one with its id. */
   let createdAtMs: number | undefined
+  /** The id now belongs to a later job, whose states are ignored. */
   let isReplaced = false
+  /** Of the latest `lookUp`. */
   let lookupAbort: AbortController | undefined
   const listener: StatusListener = {
     isStored: false,
@@ -96,6 +98,7 @@ function subscribe(
   const release = context.keepExpired(store)
   let unsubscribe = context.poller.subscribe(store, id, listener)
   closed.addEventListener('abort', change.notify, { once: true })
+  // A stopping node goes on executing runs while a caller waits for one.
   const { kind, node } = context.options
   const windDown = kind === 'workflow' ? getWindDown(node) : undefined
   windDown?.addWaiter()
@@ -130,6 +133,7 @@ function subscribe(
     if (wasSeen || isAliasResolved) {
       const expired = await readThroughOutage(context, signal, () => context.getExpired(storedId))
       if (expired !== undefined) return listener.onSnapshot(expired)
+      // A state may have arrived during that read.
       if (latest === undefined) throw missingJobError(subject, id, wasSeen)
       return
     }

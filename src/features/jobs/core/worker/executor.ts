@@ -3,6 +3,12 @@
  *
  * A job has a lease, a slot and a running `work` function, which normally end together. They are tracked separately because
  * work can outlive its lease, for example after a cancellation.
+ *
+ * `add` takes a job through these stages, and most jobs skip the second:
+ * 1. It is leased and has a slot, and counts in `startingCount`.
+ * 2. `#prepareAttempt` records an earlier crash, isolates a job that may cause another, takes the quotas and stores the attempt count.
+ *    Any of these may release the job instead.
+ * 3. `work` runs, and normally ends the lease itself. Otherwise `#run` releases the job, and refunds the attempt if `work` never started.
  */
 
 import { errorFields } from '../../../../core/errors/describe-error.ts'
@@ -165,7 +171,8 @@ export class JobExecutor {
         isolation = this.#canStartAtOnce(start) ? notIsolated : await this.#prepareAttempt(start)
       } finally {
         start.turn?.queue.remove(start.turn)
-        if (--this.startingCount === 0) this.#context.onChange()
+        this.startingCount -= 1
+        if (this.startingCount === 0) this.#context.onChange()
       }
       if (this.#isDraining || !leased.isHeld()) {
         isolation?.end()
@@ -274,6 +281,7 @@ export class JobExecutor {
       await Promise.allSettled([earlierWrite])
       await new Promise<void>(this.#schedule)
     }
+    // See `admissionValidMs`.
     if (clock.monotonicMs() - admittedAtMs <= admissionValidMs) return true
     start.turn = (this.#context.quotas as QuotaAdmission).enqueue(leased)
     return this.#awaitDecision(start, start.turn)

@@ -249,6 +249,7 @@ export class LeasedJob implements Claim {
       ? result.entries
       : Math.max(result.entries, this.#lengthAtHeartbeat)
     if (outcome === 'applied') this.#onApplied(write, result.status)
+    // Each of the merged writes learns the journal's length after its own entries.
     let laterEntries = write.entries?.length ?? 0
     for (const part of parts) {
       laterEntries -= part.write.entries?.length ?? 0

@@ -7,6 +7,11 @@
  *
  * Surveys go round the groups. When a quota opens a group, every other survey is a *visit*, which begins at that group and
  * leaves the round where it is.
+ *
+ * `nextRequest` and `onResponse` alternate. Each request has a survey. It also has a take if the previous survey is still fresh and admits a
+ * job, so a busy worker needs one round trip for each take. Two more things can be under way:
+ * - A *scan*. If no group of a survey can start a job, the next surveys read the other groups in larger pages.
+ * - A *refund*. A take pays the rate limit for all its shares. If fewer jobs start, the next take stores the corrected states.
  */
 import type {
   Exchange,
@@ -77,18 +82,22 @@ export class LimitPlanner {
   readonly #runtime: Runtime
   readonly #restrictions: Restrictions
   readonly #nextLease: (shares: readonly Share[]) => LeaseTerms
+  /** The survey from which the next request plans its take. Each is used once. */
   #latest: LatestSurvey | undefined
   /**
    * Set if the latest survey was requested for an immediate take. It is then used however long a busy event loop delays that
    * take.
    */
   #isTakeNext = false
+  /** What the take in flight was planned from. */
   #admission: Admission | undefined
   #lastTake: LastTake | undefined
   #scan: Scan | undefined
+  /** No scan goes past its first page before this time. See `restPerPageMs`. */
   #restUntilMs = 0
   /** The group at which the survey in flight begins, if it is a visit. */
   #visited: string | undefined
+  /** Takes in a row that got nothing, usually because another worker had changed the version first. */
   #conflicts = 0
 
   constructor(
@@ -129,6 +138,7 @@ export class LimitPlanner {
     if (take === undefined) return { survey: this.#planSurvey(after, freeSlots) }
     if (this.wasVisit) return { take, survey: this.#planSurvey(after, freeSlots) }
     this.#scan = undefined
+    // The shares are dealt round-robin, so the last of the largest ones got the last start. The round goes on after that group.
     const largestCount = Math.max(1, ...take.shares.map(({ count }) => count))
     const last = take.shares.findLast(({ count }) => count === largestCount)?.group ?? after
     return { take, survey: this.#planSurvey(last, freeSlots) }
@@ -157,6 +167,7 @@ export class LimitPlanner {
     }
     if (canStart) {
       this.#isTakeNext = take === undefined
+      // Workers that keep conflicting pause for a random time, so that one of them wins.
       if (this.#conflicts < 2) return 0
       return Math.min(50, 2 ** this.#conflicts) * this.#runtime.random.fraction('job-gate')
     }
@@ -211,6 +222,7 @@ export class LimitPlanner {
     return admit(limits.current, survey, nowMs, slots)
   }
 
+  /** Keeps a take for a refund, provided that the stored rates are still those which it wrote. */
   #recordTake(take: TakeShares, survey: SurveyResult, taken: readonly StoredJob[]): void {
     const admission = this.#admission
     // If nothing was taken, another worker may have incremented the version.

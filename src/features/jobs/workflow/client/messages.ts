@@ -203,6 +203,7 @@ export async function signalOrBegin(
   )
   const inFlight = replacements.get(client) ?? new Map<string, Promise<unknown>>()
   replacements.set(client, inFlight)
+  /** The ended run is gone, so a failure after this is no longer `not-applied`. */
   let hasDeleted = false
 
   async function replace(): Promise<boolean> {

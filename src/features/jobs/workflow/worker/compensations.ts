@@ -53,7 +53,12 @@ export class Compensations {
     this.#reportLeft(calls.filter((call) => !replay.history.isOwn(recordOf(call))))
   }
 
-  /** @returns `undefined` if it has started a compensation or added to the journal. */
+  /**
+   * Drops the calls whose compensations have ended, and takes one action for the next: it parks the run, waits for a backoff, records a
+   * crash, or starts an attempt. The segment calls it again when that is stored.
+   * @param beforeWork ends the parking of the run.
+   * @returns `undefined` if it has started a compensation or added to the journal.
+   */
   next(nowMs: number, beforeWork: () => void): Exit | 'done' | undefined | Promise<undefined> {
     if (this.#mustClaim) return this.#claim()
     const { records, parked } = this.#execution.replay.history
