@@ -194,6 +194,17 @@ describe('what it does', () => {
     healthy(other)
   })
 
+  it('says that a signal may have arrived if its answer is lost', async () => {
+    const open = await inspect('processes/payment-1')
+    const { page } = open
+    await page.route('**/api/processes/*/kill', (route) => route.abort())
+    await practice(open)
+    await page.getByRole('button', { name: 'Pause …' }).click()
+    await page.getByRole('button', { name: 'Pause', exact: true }).click()
+    const notice = await page.getByText(/the server did not answer/).textContent()
+    expect(notice).toContain('It may have happened')
+  })
+
   it('the gateway dies: the page goes on, and the invariants stay as last seen', async () => {
     const open = await inspect('overview', { waitFor: '[data-invariant="money-conserved"]' })
     await signalAll(['gateway-1'], 'SIGSTOP')

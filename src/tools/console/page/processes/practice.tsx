@@ -151,11 +151,13 @@ async function send(instance: string, signalName: string, done: string): Promise
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ signal: signalName }),
   }).catch(() => undefined)
-  notify(response?.ok ? `${instance} ${done}.` : `Nothing happened: ${await readError(response)}`)
+  if (response === undefined) notify('It may have happened: the server did not answer.')
+  else if (response.ok) notify(`${instance} ${done}.`)
+  else notify(`Nothing happened: ${await readError(response)}`)
 }
 
-async function readError(response: Response | undefined): Promise<string> {
-  const body: unknown = await response?.json().catch(() => undefined)
+async function readError(response: Response): Promise<string> {
+  const body: unknown = await response.json().catch(() => undefined)
   const { error } = (body ?? {}) as { error?: { message?: string } }
-  return error?.message ?? 'the server did not answer.'
+  return error?.message ?? `the server answered with status ${response.status}.`
 }
