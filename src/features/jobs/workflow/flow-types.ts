@@ -174,7 +174,7 @@ export interface ContinueOptions {
   readonly version?: 'latest'
   /**
    * `true`: the schema parses the whole input, as in `begin`. `false`: the next pass gets it unchanged and unchecked.
-   * @defaultValue it counts as parsed, except for what cannot be the schema's output, such as a missing default. Changing a member that the schema converts warns.
+   * @defaultValue it counts as parsed, except for what cannot be the schema's output, such as a missing default. Changing a member that the schema converts parks the run.
    */
   readonly parse?: boolean
 }
@@ -332,7 +332,7 @@ export interface Flow<Signals = AnySignals, Requests = AnySignals, Input = unkno
   /** Sets the `progress` that `find` and `watch` show, also from inside a step. A value that cannot be stored, or has more than 16_384 characters when encoded, is dropped with a warning. */
   progress(value: unknown): void
 
-  /** Appends to a stream of the run, once, although the function replays. A value that cannot be stored is dropped with a warning. */
+  /** Appends to a stream of the run, once, although the function replays. A value that cannot be stored parks the run. From inside a step, it is dropped with a warning. */
   emit(name: string, value: unknown): void
 
   /** Adds or changes tags of the run; `undefined` removes one. A call that would break the limits of tags is dropped with a warning. */
