@@ -100,6 +100,10 @@ export function remoteQueues(
   }
 }
 
+/**
+ * The client's side of one consumer. The server knows it by `consumerId`, from the first exchange that succeeds until its lease expires.
+ * After a failed exchange the two sides may disagree on which messages it holds, so the next one lists them.
+ */
 function remoteConsumer(
   { random, timers, clock }: Runtime,
   link: Link,
@@ -107,17 +111,22 @@ function remoteConsumer(
   ttlMs: number,
 ): PullSource {
   const wakes = notifier(timers)
+  /** The numbers of the messages that were delivered and are not yet settled. */
   const held = new Set<number>()
   // 52 random bits are unique without a round trip, and fit a number exactly.
   const newId = (): number => Number.parseInt(random.id('queue-consumer').slice(0, 13), 16)
   let consumerId = newId()
   let isRegistered = false
   let needsReconcile = false
+  /** Numbers the requests, so that the server can ignore one that a later one has overtaken. */
   let sequence = 0
+  /** Makes the receipt of a redelivered message differ from the earlier one. */
   let deliveries = 0
+  /** When the server expects a delayed message or an expired lease, which an exchange must then look for. */
   let sweepAtMs = 0
   let stopListening: (() => void) | undefined
 
+  /** Continues as a new consumer. The server releases the messages of the old one when its lease expires. */
   function abandon(): void {
     consumerId = newId()
     isRegistered = false

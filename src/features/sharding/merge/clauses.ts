@@ -1,5 +1,13 @@
 /**
- * From a parsed SELECT to the merger's nodes: slices of its text, with holes for columns, calls, subqueries and parameters.
+ * Converts a SELECT that the pool has parsed into the input of the merger in `query/merging`, which works on Kysely's nodes.
+ *
+ * The merger needs to see only columns, aggregates, subqueries and parameters. So an expression becomes a slice of the user's text,
+ * with a node in each such place, called a *hole*:
+ *
+ *     sum(o.total) * 1.2 + o.fee      →      raw`${aggregate} * 1.2 + ${reference}`
+ *
+ * What the merger must not take apart, such as a window call or a correlated subquery, is marked as `computedInShard`. It then looks
+ * like a column: each shard computes it, and the final query reads the value.
  */
 import type { AggregateFunctionNode } from 'kysely'
 import { isDecomposable } from '../query/merging/aggregates.ts'
@@ -33,6 +41,7 @@ type Hole = Extract<Expression, Span>
 type AliasRule = (node: Expression) => Node | undefined
 
 const noAliases: AliasRule = () => undefined
+/** The outermost holes. Only those kinds of syntax node have a position in the text. */
 const holesOf = (node: SyntaxNode): Hole[] =>
   'start' in node ? [node as Hole] : childrenOf(node).flatMap(holesOf)
 
@@ -40,6 +49,7 @@ const isCompound = (node: Expression): boolean => !('start' in node) && holesOf(
 
 type Part = Source['replacements'][number]
 
+/** The text of the span, with each part replaced by its node. */
 function fillSpan(text: string, span: Span, unsorted: Part[]): Node {
   const parts = unsorted.sort((one, other) => one.start - other.start)
   const fragments = [...parts, { start: span.end }].map(({ start }, at) =>
@@ -66,7 +76,9 @@ function shardArguments(scopes: Scopes, call: Call): Part[] {
     .map((item) => {
       const isObjectKey = json && item !== call.arguments.at(-1)
       let sql: Node = spanNode(item)
+      // The call makes one value of a whole row, which would otherwise be spread over columns.
       if (!isObjectKey) sql = raw`${json ? `to_${json}` : 'coalesce'}(${sql})`
+      // A subquery must not run for the rows that FILTER leaves out, where it might fail.
       if (call.filter) sql = raw`case when ${spanNode(call.filter)} then ${sql} end`
       return { ...item, node: computedInShard(sql) }
     })
@@ -136,6 +148,7 @@ class Converter {
     return fixed?.node ?? this.#slice(call, childrenOf(call).flatMap(holesOf), rule, given)
   }
 
+  /** A subquery that depends on the row or on its shard is computed there. Any other is a constant to the merger. */
   #subquery(subquery: Extract<Hole, { kind: 'subquery' }>): Node {
     const { start, end, query } = subquery
     const isOfRow = isCorrelated(this.#scopes, query) || isPartitioned(this.#partitions, subquery)
@@ -174,6 +187,12 @@ class Converter {
   }
 }
 
+/**
+ * A bare name can mean an output or a column, and each clause has its own preference:
+ * - `anyAlias`, for ORDER BY and DISTINCT ON: the output.
+ * - `columnFirst`, for GROUP BY: the column, if there is one.
+ * - `groupFirst`, for MySQL's HAVING: the output, unless the name is a grouped column.
+ */
 function aliasRules(scopes: Scopes, select: Select, outputs: Clauses['outputs']) {
   const { bindings } = scopes
   const anyAlias: AliasRule = (node) => {
@@ -209,6 +228,7 @@ export function resolveClauses(source: Source, partitions: Partitions, select: S
 
   const { anyAlias, columnFirst, groupFirst } = aliasRules(scopes, select, outputs)
 
+  /** A term of GROUP BY, ORDER BY or DISTINCT ON: a position, a name, or an expression, in which only MySQL sees aliases. */
   function convertTerm(item: Item, rule: AliasRule): Node {
     const { expression } = item
     const isPosition =
@@ -250,6 +270,7 @@ export function resolveClauses(source: Source, partitions: Partitions, select: S
   return { ...withDependentGroups(resolved, relations, scopes.catalog), bindingOf, distinctOn }
 }
 
+/** Refuses what no merge could compute correctly. @returns the columns of the result. */
 function requireMergeable(
   source: Source,
   partitions: Partitions,
@@ -289,6 +310,7 @@ function requireExactGroups(source: Source, scopes: Scopes, node: SyntaxNode): v
       : part.kind === 'literal' && part.type === 'string'
   for (const child of children) {
     const { name, type = '' } = scopes.bindings.get(child) ?? {}
+    // A comparison with texts gives the same answer for the literal, and so does IS NULL.
     const comparesText =
       /^(=|in|comparison)$/.test(operator) &&
       /^(enum|set|longtext)/.test(type) &&

@@ -1,8 +1,15 @@
 /**
  * Rewrites of a query into an equivalent one that can be merged. The new text is parsed and routed again.
  *
+ * `countInSubquery` replaces a window that spans all shards:
+ *
  *     SELECT id, count(*) OVER () FROM orders
  *       → SELECT id, (SELECT count(*) FROM orders) FROM orders
+ *
+ * `repeatOrder` states the order that one server would keep from a subquery, and that ORMs rely on, but that a merge would lose:
+ *
+ *     SELECT … FROM (SELECT * FROM orders ORDER BY at LIMIT 10) o JOIN lines l ON …
+ *       → the same, with ORDER BY o.at
  */
 
 import { dialects } from '../database/dialects.ts'
@@ -31,6 +38,7 @@ export function rewriteQuery(context: Context): SqlRequest | undefined {
 const isGrouped = (scopes: Scopes, select: Select): boolean =>
   select.groups.length > 0 || resultParts(select).some((node) => isAggregate(scopes, node))
 
+/** The place of a column among the outputs of the query, or -1. */
 const indexOfColumn = ({ results }: Scopes, query: Query, column: Binding | undefined): number =>
   (results.get(query) ?? []).findIndex(
     ({ binding }) =>
@@ -48,6 +56,7 @@ function indexOfTerm({ scopes, statement }: Context, query: Query, term: Item): 
     return named >= 0 ? named : indexOfColumn(scopes, query, scopes.bindings.get(expression))
   }
   const textOf = ({ start, end }: Span) => statement.text.slice(start, end)
+  // Equal texts with placeholders may have different values.
   if (textOf(term).includes('?')) return -1
   return results.findIndex(({ item }) => item && textOf(item) === textOf(term))
 }
@@ -63,6 +72,7 @@ function impliedOrder(context: Context, select: Select): ImpliedOrder | undefine
     // One row has no order, nobody relies on a random one, and MySQL drops one without a limit.
     if ((page && page.end - page.start <= 1) || hasVolatile([body.order[0]?.expression])) continue
     if (body.order[0] && !body.limit && !scopes.isPostgres) continue
+    // The subquery may have its order from a subquery of its own.
     const inner = passesOrderOn(scopes, body) ? impliedOrder(context, body as Select) : undefined
     const term = (at: number, direction: string) => ({
       column: columns?.[at] && { ...columns[at], relation },
@@ -76,6 +86,7 @@ function impliedOrder(context: Context, select: Select): ImpliedOrder | undefine
   return undefined
 }
 
+/** Whether the query returns its rows in the order in which FROM gives them. */
 const passesOrderOn = (scopes: Scopes, query: Query): boolean =>
   query.kind === 'select' &&
   !query.order[0] &&
@@ -83,6 +94,7 @@ const passesOrderOn = (scopes: Scopes, query: Query): boolean =>
   !query.extras[0] &&
   !isGrouped(scopes, query)
 
+/** An aggregate without an order of its own, whose result shows the order of its input. */
 const listsRows = (node: SyntaxNode): boolean =>
   node.kind === 'call' &&
   /^((array|string|jsonb?)_|json_array|xml)agg$|^group_concat$/.test(node.name) &&
@@ -97,6 +109,7 @@ function repeatOrder(context: Context): Rewrite | undefined {
   for (const select of descendants(statement.tree)) {
     if (select.kind !== 'select' || !select.from || isCorrelated(scopes, select)) continue
     const isListed = resultParts(select).some(listsRows)
+    // The order of an inner query matters only if a limit or offset chooses rows by it.
     const showsOrder = select === statement.tree || select.limit || select.offset
     if (!isListed && !(showsOrder && passesOrderOn(scopes, select))) continue
     const order = impliedOrder(context, select)
@@ -115,6 +128,7 @@ function repeatOrder(context: Context): Rewrite | undefined {
 function countInSubquery({ scopes, statement: { tree, text } }: Context): Rewrite | undefined {
   if (tree.kind !== 'select' || !tree.from || tree.having || !/\bover\b/i.test(text))
     return undefined
+  // A limit in a subquery, or TABLESAMPLE, may choose other rows the second time.
   const choosesRows = (node: SyntaxNode) =>
     isQuery(node)
       ? node !== tree && (node.limit || node.offset) && !isCorrelated(scopes, node)

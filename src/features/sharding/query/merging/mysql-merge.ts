@@ -1,7 +1,16 @@
 /**
- * The final query on MariaDB and MySQL. A union there changes types: TINYINT(1), YEAR, BIT, JSON and geometries would come
- * back as something else. So wherever a result is a value of some partial row, the final query gives the number of that row,
- * and the value is taken as the user's client parsed it from the shard.
+ * The final query of a merge on MariaDB and MySQL. Each shard has returned *partial* rows. They are sent back to one server as a
+ * union of literals, which then groups, sorts and pages them by its own rules.
+ *
+ * A union there changes types: TINYINT(1), YEAR, BIT, JSON and geometries would come back as something else. So wherever a result is
+ * a value of some partial row, the final query gives the number of that row, and the value is taken as the user's client parsed it
+ * from the shard. For `SELECT kind, max(at), count(*) … GROUP BY kind`, the final query selects:
+ *
+ * | output | as | afterwards |
+ * | --- | --- | --- |
+ * | `kind` | the number of any row of the group | replaced by that row's value |
+ * | `max(at)` | the number of the row with the highest value | the same |
+ * | `count(*)` | the sum of the partial counts | kept |
  */
 import type { SelectQueryNode } from 'kysely'
 import { formatTuple, type QueryResult, type Row } from '../../database/dialects.ts'
@@ -24,9 +33,11 @@ export interface MergePlan {
   readonly resolved: ResolvedQuery
   /** The clauses of the final query, over the names of the partial columns. */
   readonly final: ResolvedClauses
+  /** The final query groups or aggregates the partial rows. */
   readonly regroups: boolean
   readonly isDistinct: boolean
   readonly isJoined: boolean
+  /** The shards send single rows, because an aggregate cannot be computed from partial results. */
   readonly needsRows: boolean
   readonly isSubquery?: boolean
 }
@@ -45,6 +56,7 @@ interface Source {
 }
 
 const rowNumber = 'holdfast_row'
+/** Their literal does not show the number that the server computes and sorts with, so the shards also send that. */
 const inexactTypes = /^(float|enum|set)\b/
 /** Adding 0 to one of these is an error. */
 const notNumbers = /^(uuid|inet|geom|point|linestring|polygon|multi|vector)/
@@ -53,6 +65,7 @@ export const lostInLiterals: RegExp =
   /^(enum|set|bit|year|longtext|uuid|inet|geom|point|linestring|polygon|multi|vector)|zerofill/
 const lostInUnions = /^(bit|year|longtext|geom|point|linestring|polygon|multi|vector)|zerofill/
 
+/** @returns `undefined` if the final query computes the output, or the value has to come through the union. */
 function findSource(node: Node, plan: MergePlan, columns: PartialColumns): Source | undefined {
   const { regroups, resolved, isDistinct } = plan
   if (plan.isSubquery) return undefined
@@ -147,6 +160,7 @@ export function planMysqlMerge(plan: MergePlan, columns: PartialColumns): MysqlM
   }
 }
 
+/** The partial rows as a derived table. `shape` has no rows, and only gives the union its names, types and collations. */
 function gatherRows(
   results: readonly QueryResult[],
   shape: SelectQueryNode,
