@@ -34,7 +34,7 @@ local function tell()
     end
     if call('PTTL', notes) < ${turnMs} then call('PEXPIRE', notes, 60000) end
   else
-    pop()
+    removeHead()
   end
   wake(two[1], 0)
   if two[2] then wake(two[2], ${turnMs}) end
@@ -83,7 +83,7 @@ while room and mustYield(head, attempt, place, channel, waited) do
   local told = call('HMGET', notes, 'head', 'until')
   local hadTurn = told[1] == head and tonumber(told[2]) <= nowMs
   if hadTurn or (not isFair(head) and isOverdue(head)) then
-    if isFair(head) then pop() else dismissUnfair() end
+    if isFair(head) then removeHead() else dismissUnfair() end
     head = call('LINDEX', line, 0)
   else
     if told[1] ~= head then
@@ -96,12 +96,12 @@ while room and mustYield(head, attempt, place, channel, waited) do
   end
 end
 if not room then
-  if isOf(call('HGET', notes, 'head') or '', attempt) then call('HDEL', notes, 'head') end
-  if not stand(place, kind, attempt, channel, holder, waited) then return { -1, 0 } end
+  if belongsTo(call('HGET', notes, 'head') or '', attempt) then call('HDEL', notes, 'head') end
+  if not joinQueue(place, kind, attempt, channel, holder, waited) then return { -1, 0 } end
   return { 0, heartbeat(place, kind, attempt, channel, math.max(1, waitMs)) }
 end
 leave(attempt, channel)
-local token = after(tonumber(call('HGET', notes, 'last') or '0'))
+local token = nextToken(tonumber(call('HGET', notes, 'last') or '0'))
 call('ZADD', key, nowMs + ttl, me)
 call('HSET', notes, 'last', fmt('%.0f', token), 'least', math.min(least, own),
   me, fmt('%.0f/%d ', token, own) .. holder)

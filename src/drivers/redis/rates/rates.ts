@@ -2,8 +2,8 @@
  * `RateStore` on Redis. Each limit is a short string that expires when the limit has fully refilled. All limits of a namespace
  * share one cluster slot, because a request may cover several.
  *
- * There are two scripts: `takeScript` checks and charges limits, and `stepsScript` does everything else. The Lua text
- * is sent to Redis with its comments, so the explanations stand before each script.
+ * There are two scripts: `takeScript` checks and charges limits, and `stepsScript` does everything else. Their arithmetic
+ * is that of `shared/rates/stored-rate.ts`.
  *
  * A limit is stored as `time:used:previous:everyMs`, after one zero for a window or two for a bucket. A value without
  * zeros does not say which it is, so the scripts infer that from its numbers. In a window, `used` counts the calls of
@@ -27,78 +27,104 @@ import { blockKeyOf, lastResults } from '../../shared/rates/steps.ts'
 import type { RedisConnection } from '../client.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 
+/** A Lua pattern that captures the zeros and the four numbers of a stored limit. */
+const storedLimitPattern = '^(0*)(%d+):(%d+):(%d+):(%d+)$'
+
 /**
  * Applies refunds, resets, blocks and the steps of hit counters.
  *
  * KEYS: the key of each step, and for a refund or `clear` also that of its saved value. ARGV[1]: a flat JSON list with
  * the kind, duration, limit and amount of each step. Returns a flat list with the hits, the time to live, and the rest
- * of a frozen window (or -1) of each step.
- *
- * - A block holds its end, and is only ever lengthened.
- * - `refund` follows `refundRate` in `stored-rate.ts`. Its first branch is for a bucket, and its second for a window.
- * - `count` keeps a counter, which holds its hits and expires with its window. `read` and `undo` add no hit, and `hit`
- *   never penalizes. For the other kinds, a hit beyond the limit makes the counter last for `amount` instead. `double`
- *   doubles that with each further hit. `freeze` stores `hits:windowEnd`, which no hit changes.
+ * of a frozen window (or -1) of each step. `RateStep` says what the numbers mean for each kind.
  */
 const stepsScript: ReturnType<typeof allowOom> = allowOom(`
 local call, format, max = redis.call, string.format, math.max
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local steps, place, results, size = cjson.decode(ARGV[1]), 0, {}, 0
 
+-- Follows refundRate. The value keeps its own units and its expiry.
 local function refund(key, isSaved, isBucket, every, count, cost)
-  local zeros, was, used, previous, unit = string.match(call('GET', key) or '', '^(0*)(%d+):(%d+):(%d+):(%d+)$')
-  if not was then return end
-  was, used, previous, unit = tonumber(was), tonumber(used), tonumber(previous), tonumber(unit)
-  if isSaved and unit ~= every then return end
-  if zeros == '00' or zeros == '' and used >= unit and previous == 0 and (isBucket or used > count or unit ~= every) then
-    used = max(0, used - cost * unit)
-    if used > 0 and used < unit then was, used = was - math.floor((unit - used) * (every / unit) / count), unit end
+  local zeros, writtenAt, used, previous, storedEvery = string.match(call('GET', key) or '', '${storedLimitPattern}')
+  if not writtenAt then return end
+  writtenAt, used, previous, storedEvery = tonumber(writtenAt), tonumber(used), tonumber(previous), tonumber(storedEvery)
+  -- A saved value of another period never counted the refunded call.
+  if isSaved and storedEvery ~= every then return end
+
+  local fromBucket = used >= storedEvery and previous == 0 and (isBucket or used > count or storedEvery ~= every)
+  if zeros ~= '' then fromBucket = zeros == '00' end
+  if fromBucket then
+    used = max(0, used - cost * storedEvery)
+    -- Less than one token could be read as a window, so it is stored as one token that was taken earlier.
+    if used > 0 and used < storedEvery then
+      writtenAt = writtenAt - math.floor((storedEvery - used) * (every / storedEvery) / count)
+      used = storedEvery
+    end
   else
-    used, previous = max(0, used - cost), max(0, previous - max(0, cost - used))
+    -- What exceeds the current window's calls is taken from the previous window.
+    previous = max(0, previous - max(0, cost - used))
+    used = max(0, used - cost)
   end
-  call('SET', key, zeros .. format('%d:%d:%d:%d', was, used, previous, unit), 'PX', format('%d', max(1, call('PTTL', key))))
+  local value = zeros .. format('%d:%d:%d:%d', writtenAt, used, previous, storedEvery)
+  call('SET', key, value, 'PX', format('%d', max(1, call('PTTL', key))))
 end
 
-local function count(key, kind, duration, limit, amount)
-  local ttl, hits = call('PTTL', key), 1
+-- A counter holds its hits, and expires with its window. A frozen one holds "hits:windowEnd", which no step here changes.
+-- The kinds are read, undo, hit, and the hits with a penalty: restart, double and freeze.
+-- Returns the hits, the time to live and, if the counter is frozen, the rest of its window.
+local function updateCounter(key, kind, windowMs, limit, penaltyMs)
+  local ttl = call('PTTL', key)
   local isHit = kind ~= 'read' and kind ~= 'undo'
+  local hits = 1
   if ttl <= 0 then
+    -- There is no counter, and a hit begins a window.
     if not isHit then return end
-    ttl = duration
+    ttl = windowMs
     if ttl > 0 then call('SET', key, '1', 'PX', format('%d', ttl)) end
   else
-    -- INCR fails on a frozen counter.
+    -- INCR alone serves the usual hit. It fails on a frozen counter, which is then read like any other.
     hits = isHit and kind ~= 'freeze' and redis.pcall('INCR', key)
     if type(hits) ~= 'number' then
-      local stored, windowEnds = string.match(call('GET', key), '(%d+):?(%d*)')
-      hits = tonumber(stored)
-      if windowEnds ~= '' then return hits, ttl, max(0, windowEnds - now) end
-      if isHit or kind == 'undo' and hits > 0 then hits = call('INCRBY', key, isHit and '1' or '-1') end
+      local storedHits, windowEnd = string.match(call('GET', key), '(%d+):?(%d*)')
+      hits = tonumber(storedHits)
+      if windowEnd ~= '' then return hits, ttl, max(0, windowEnd - now) end
+      if isHit then
+        hits = call('INCRBY', key, '1')
+      elseif kind == 'undo' and hits > 0 then
+        hits = call('INCRBY', key, '-1')
+      end
     end
   end
-  if kind == 'hit' or not isHit or hits <= limit then return hits, ttl end
-  if kind == 'double' then amount = math.min(${rateDurationMaxMs}, amount * 2 ^ math.min(42, hits - limit - 1)) end
+  local isPenalized = isHit and kind ~= 'hit' and hits > limit
+  if not isPenalized then return hits, ttl end
+
+  -- The counter now lasts for the penalty instead of its window.
+  if kind == 'double' then penaltyMs = math.min(${rateDurationMaxMs}, penaltyMs * 2 ^ math.min(42, hits - limit - 1)) end
   call('SET', key, format(kind == 'freeze' and '%d:%d' or '%d', hits, now + ttl))
-  call('PEXPIRE', key, format('%d', amount))
-  return hits, amount, kind == 'freeze' and ttl
+  call('PEXPIRE', key, format('%d', penaltyMs))
+  return hits, penaltyMs, kind == 'freeze' and ttl
 end
 
+local steps = cjson.decode(ARGV[1])
+local keyIndex, results, size = 0, {}, 0
 for at = 1, #steps, 4 do
-  place = place + 1
-  local key, kind, duration, limit, amount = KEYS[place], unpack(steps, at, at + 3)
+  keyIndex = keyIndex + 1
+  local key = KEYS[keyIndex]
+  local kind, duration, limit, amount = unpack(steps, at, at + 3)
   local hits, ttl, windowLeft
   if kind == 'clear' then
-    place = place + 1
-    call('DEL', key, KEYS[place])
+    keyIndex = keyIndex + 1
+    call('DEL', key, KEYS[keyIndex])
   elseif kind == 'refund-bucket' or kind == 'refund-window' then
-    place = place + 1
+    keyIndex = keyIndex + 1
     refund(key, false, kind == 'refund-bucket', duration, limit, amount)
-    refund(KEYS[place], true, kind == 'refund-bucket', duration, limit, amount)
-  elseif kind ~= 'block' then
-    hits, ttl, windowLeft = count(key, kind, duration, limit, amount)
-  elseif tonumber(call('GET', key) or 0) < now + duration then
-    call('SET', key, format('%d', now + duration), 'PX', format('%d', duration))
+    refund(KEYS[keyIndex], true, kind == 'refund-bucket', duration, limit, amount)
+  elseif kind == 'block' then
+    -- A block holds its end, and is only ever lengthened.
+    if tonumber(call('GET', key) or 0) < now + duration then
+      call('SET', key, format('%d', now + duration), 'PX', format('%d', duration))
+    end
+  else
+    hits, ttl, windowLeft = updateCounter(key, kind, duration, limit, amount)
   end
   size = size + 3
   results[size - 2], results[size - 1], results[size] = hits or 0, ttl or 0, windowLeft or -1
@@ -114,70 +140,99 @@ const capabilities: RateCapabilities = {
  *
  * KEYS: for each limit of each request, its key and those of its saved value and its block. ARGV: for each request the
  * number of its limits, then the algorithm, count, everyMs, capacity and cost of each. Returns the time and a flat
- * list: for each request 1 if it is allowed, then `used:previous:blockedMs` for each of its limits.
- *
- * `present` converts a stored value to the present time and the caller's settings, as `stored-rate.ts` does. It returns
- * `used`, `previous`, whether the value had the same period, and whether the conversion lost information. The first
- * inner loop only reads and decides, and the second one writes.
+ * list: for each request 1 if it is allowed, then `used:previous:blockedMs` for each of its limits. The algorithm is
+ * one of `algorithmCodes`.
  */
 const takeScript = allowOom(`
 local call = redis.call
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local at, place, answers = 1, 0, {}
-local function number() at = at + 1; return tonumber(ARGV[at - 1]) end
-
-local function present(value, algorithm, count, every, capacity)
-  local zeros, was, used, previous, unit = string.match(value or '', '^(0*)(%d+):(%d+):(%d+):(%d+)$')
-  if not was then return 0, 0 end
-  was, used, previous, unit = tonumber(was), tonumber(used), tonumber(previous), tonumber(unit)
-  local fromBucket = used >= unit and previous == 0 and (algorithm == 'b' or used > count or unit ~= every)
-  if zeros ~= '' then fromBucket = zeros == '00' end
-  local perCall = fromBucket and unit or 1
-  local isLossy = unit ~= every or fromBucket ~= (algorithm == 'b') or used > capacity * perCall or previous > count
-  if algorithm == 'b' then
-    if perCall ~= every then used = math.floor(used / perCall * every) end
-    used = math.min(used, capacity * every)
-    local refill = math.min(math.max(0, now - was), math.ceil(used / count)) * count
-    return math.max(0, used - refill), 0, unit == every, isLossy
-  end
-  used, previous = math.min(count, math.ceil(used / perCall)), math.min(count, previous)
-  local stretch, own = math.floor(was / every), math.floor(now / every)
-  if stretch == own then return used, previous, unit == every, isLossy end
-  return 0, stretch == own - 1 and used or 0, unit == every, isLossy
+local argIndex, keyIndex, answers = 1, 0, {}
+local function nextNumber()
+  argIndex = argIndex + 1
+  return tonumber(ARGV[argIndex - 1])
 end
 
-while at <= #ARGV do
+-- Converts a stored value to the caller's settings and the present time, as convertRate and stateAt do. Returns used,
+-- previous, whether the value had the caller's period, and whether the conversion lost information.
+local function usageNow(value, algorithm, count, every, capacity)
+  local zeros, writtenAt, used, previous, storedEvery = string.match(value or '', '${storedLimitPattern}')
+  if not writtenAt then return 0, 0 end
+  writtenAt, used, previous, storedEvery = tonumber(writtenAt), tonumber(used), tonumber(previous), tonumber(storedEvery)
+  local isBucket = algorithm == 'b'
+  local hasPeriod = storedEvery == every
+
+  -- The zeros say what wrote the value. Without them it is inferred, as in isFromBucket.
+  local fromBucket = used >= storedEvery and previous == 0 and (isBucket or used > count or not hasPeriod)
+  if zeros ~= '' then fromBucket = zeros == '00' end
+  local unitsPerCall = fromBucket and storedEvery or 1
+  local exceedsCapacity = used > capacity * unitsPerCall or previous > count
+  local isLossy = not hasPeriod or fromBucket ~= isBucket or exceedsCapacity
+
+  if isBucket then
+    if unitsPerCall ~= every then used = math.floor(used / unitsPerCall * every) end
+    used = math.min(used, capacity * every)
+    -- The time is capped at a full refill, which keeps the product small.
+    local refill = math.min(math.max(0, now - writtenAt), math.ceil(used / count)) * count
+    return math.max(0, used - refill), 0, hasPeriod, isLossy
+  end
+
+  used = math.min(count, math.ceil(used / unitsPerCall))
+  previous = math.min(count, previous)
+  local windowsPassed = math.floor(now / every) - math.floor(writtenAt / every)
+  if windowsPassed == 0 then return used, previous, hasPeriod, isLossy end
+  return 0, windowsPassed == 1 and used or 0, hasPeriod, isLossy
+end
+
+while argIndex <= #ARGV do
+  -- 1. Read every limit of the request, and decide. Nothing is written yet.
   local limits, allowed = {}, 1
-  for index = 1, number() do
-    place = place + 3
-    local algorithm = ARGV[at]
-    at = at + 1
-    local count, every, capacity, cost = number(), number(), number(), number()
-    local key, savedKey = KEYS[place - 2], KEYS[place - 1]
-    local stored, saved, block = unpack(call('MGET', key, savedKey, KEYS[place]))
-    local blocked = block and block - now or 0
-    local used, previous, hasPeriod, isLossy = present(stored, algorithm, count, every, capacity)
-    local savedUsed, savedPrevious, savedHasPeriod = present(saved, algorithm, count, every, capacity)
+  for index = 1, nextNumber() do
+    local algorithm = ARGV[argIndex]
+    argIndex = argIndex + 1
+    local count, every, capacity, cost = nextNumber(), nextNumber(), nextNumber(), nextNumber()
+    local key, savedKey, blockKey = KEYS[keyIndex + 1], KEYS[keyIndex + 2], KEYS[keyIndex + 3]
+    keyIndex = keyIndex + 3
+    local stored, saved, blockEnd = unpack(call('MGET', key, savedKey, blockKey))
+    local blockedMs = blockEnd and blockEnd - now or 0
+
+    local used, previous, hasPeriod, isLossy = usageNow(stored, algorithm, count, every, capacity)
+    local savedUsed, savedPrevious, savedHasPeriod = usageNow(saved, algorithm, count, every, capacity)
+    -- If only one value has the caller's period, it gives the previous window, or the same calls would count in both windows.
     if savedHasPeriod and not hasPeriod then previous = 0 end
     if hasPeriod and not savedHasPeriod then savedPrevious = 0 end
-    used, previous = math.max(used, savedUsed), math.max(previous, savedPrevious)
+    used = math.max(used, savedUsed)
+    previous = math.max(previous, savedPrevious)
+
+    -- The comparison is in calls times the period, so that it needs no fractions. A sliding window adds the part of the
+    -- previous window that it still covers.
     local taken = algorithm == 'b' and used or used * every
     if algorithm == 's' then taken = taken + previous * (every - now % every) end
-    if blocked > 0 or taken + cost * every > capacity * every then allowed = 0 end
-    limits[index] = { key, algorithm, count, every, cost, used, previous, savedKey, isLossy and stored or false, blocked }
+    if blockedMs > 0 or taken + cost * every > capacity * every then allowed = 0 end
+    local toSave = isLossy and stored or false
+    limits[index] = { key, algorithm, count, every, cost, used, previous, savedKey, toSave, blockedMs }
   end
   answers[#answers + 1] = allowed
+
+  -- 2. Charge every limit if all have room, and report each.
   for _, limit in ipairs(limits) do
-    local key, algorithm, count, every, cost, used, previous, savedKey, toSave, blocked = unpack(limit)
+    local key, algorithm, count, every, cost, used, previous, savedKey, toSave, blockedMs = unpack(limit)
     if allowed == 1 and cost > 0 then
       if toSave then call('SET', savedKey, toSave, 'PX', string.format('%.0f', math.max(1, call('PTTL', key)))) end
-      used = used + (algorithm == 'b' and cost * every or cost)
-      local keep = algorithm == 'b' and math.ceil(used / count) or 2 * every
-      local value = (algorithm == 'b' and '00' or '0') .. string.format('%.0f:%.0f:%.0f:%.0f', now, used, previous, every)
-      call('SET', key, value, 'PX', string.format('%.0f', keep))
+      local zeros, ttlMs
+      if algorithm == 'b' then
+        used = used + cost * every
+        zeros = '00'
+        ttlMs = math.ceil(used / count) -- until the bucket is full again
+      else
+        used = used + cost
+        zeros = '0'
+        ttlMs = 2 * every -- the next window still reads this one
+      end
+      local value = zeros .. string.format('%.0f:%.0f:%.0f:%.0f', now, used, previous, every)
+      call('SET', key, value, 'PX', string.format('%.0f', ttlMs))
     end
-    answers[#answers + 1] = string.format('%d:%d:%d', used, previous, blocked)
+    answers[#answers + 1] = string.format('%d:%d:%d', used, previous, blockedMs)
   end
 end
 return { string.format('%.0f', now), answers }`)
