@@ -21,53 +21,66 @@ import { allowOom } from './server/out-of-memory.ts'
 
 const registryKeys: readonly string[] = ['sessions', 'entries', 'names', 'owned', 'last']
 
-/** ARGV: operation, incarnation, key or prefix, value or time to live, channel. */
+/**
+ * ARGV: operation, incarnation, key or prefix, value or time to live, channel. `open` returns the incarnation, and `list` the
+ * entries. The others return 1 if they took effect and otherwise 0, except that all but `close` return -1 if the session is over.
+ */
 const registryScript: string = allowOom(`
 local sessions, entries, names, owned, last = unpack(KEYS)
-local what, id, key, value, channel = unpack(ARGV)
+local operation, id, key, value, channel = unpack(ARGV)
 local call = redis.call
 local time = call('TIME')
 local ms = time[1] * 1000 + math.floor(time[2] / 1000)
 local changed = false
 
-local function remove(one) call('HDEL', entries, one) call('ZREM', names, one) end
-local function finish(session)
+local function removeEntry(one)
+  call('HDEL', entries, one)
+  call('ZREM', names, one)
+end
+
+-- Removes a session with its entries. Returns 1 if it existed.
+local function removeSession(session)
+  -- "!" is the character after the space, so this range has the members that begin with the incarnation and a space.
   local from, to = '[' .. session .. ' ', '(' .. session .. '!'
   for _, one in ipairs(call('ZRANGEBYLEX', owned, from, to)) do
-    remove(string.sub(one, #session + 2))
+    removeEntry(string.sub(one, #session + 2))
     changed = true
   end
   call('ZREMRANGEBYLEX', owned, from, to)
   return call('ZREM', sessions, session)
 end
-for _, dead in ipairs(call('ZRANGEBYSCORE', sessions, '-inf', ms, 'LIMIT', 0, 100)) do finish(dead) end
+for _, dead in ipairs(call('ZRANGEBYSCORE', sessions, '-inf', ms, 'LIMIT', 0, 100)) do removeSession(dead) end
 
-local function alive(session)
+local function isAlive(session)
   local ends = call('ZSCORE', sessions, session)
   return ends and tonumber(ends) > ms
 end
-local function owner(one) return string.match(call('HGET', entries, one) or '', '^%d+') end
+local function ownerOf(one) return string.match(call('HGET', entries, one) or '', '^%d+') end
 
 local answer = 0
-if what == 'open' then
+if operation == 'open' then
+  -- Incarnations follow the clock, so they still grow after the server has lost its data.
   answer = string.format('%.0f', math.max(ms * 1024, (tonumber(call('GET', last)) or 0) + 1))
   call('SET', last, answer)
   call('ZADD', sessions, ms + value, answer)
-elseif what == 'list' then
+elseif operation == 'list' then
   answer = {}
   local from = key == '' and '-' or '[' .. key
   local to = key == '' and '+' or '(' .. key .. '\\255'
   for _, one in ipairs(call('ZRANGEBYLEX', names, from, to, 'LIMIT', 0, 10000)) do
     answer[#answer + 1] = { one, call('HGET', entries, one) }
   end
-elseif what == 'close' then answer = finish(id)
-elseif not alive(id) then answer = -1
-elseif what == 'keep' then
+elseif operation == 'close' then
+  answer = removeSession(id)
+elseif not isAlive(id) then
+  answer = -1
+elseif operation == 'keep' then
   call('ZADD', sessions, 'GT', ms + value, id)
   answer = 1
-elseif what == 'register' then
-  local before = owner(key)
-  if not before or before == id or not alive(before) then
+elseif operation == 'register' then
+  -- A key is taken over from an expired session that the sweep above has not reached yet.
+  local before = ownerOf(key)
+  if not before or before == id or not isAlive(before) then
     if before then call('ZREM', owned, before .. ' ' .. key) end
     call('HSET', entries, key, id .. ' ' .. value)
     call('ZADD', names, 0, key)
@@ -75,8 +88,8 @@ elseif what == 'register' then
     changed = true
     answer = 1
   end
-elseif owner(key) == id then -- deregister
-  remove(key)
+elseif ownerOf(key) == id then -- deregister
+  removeEntry(key)
   call('ZREM', owned, id .. ' ' .. key)
   changed = true
   answer = 1

@@ -17,7 +17,7 @@ const trimScannedMax = 5 * maintenanceBatchMax
 /** How many members of each `expired:STATUS` one `keepExpired` call checks. */
 const sweepSizeMax = 500
 
-/** ARGV: id, text and time to live. */
+/** ARGV: id, text and time to live. The time 0 withdraws the announcement. It also removes a batch of expired ones. */
 const announceScript = allowOom(`${prelude}
 local expired = call('ZRANGEBYSCORE', base .. 'announcement-ends', '-inf', nowText, 'LIMIT', '0', '${maintenanceBatchMax}')
 if ARGV[3] == '0' then expired[#expired + 1] = ARGV[1] end
@@ -45,12 +45,16 @@ for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:running', '(' .. nowText,
 end
 return leases`
 
-/** ARGV: the status, and how many jobs to keep. Returns 1 if more may be left. */
+/**
+ * Ends the retention of a batch of the oldest jobs with a status. A job that is still `reporting` to its parent is spared.
+ * ARGV: the status, and how many jobs to keep. Returns 1 if more may be left.
+ */
 const trimScript = allowOom(`${prelude}${expiryFunctions}
 local key, keep = base .. 'at:' .. ARGV[1], tonumber(ARGV[2])
 if call('ZCARD', key) <= keep then return 0 end
 local linger = call('HGET', KEYS[1], 'linger')
--- Expired jobs go first, so that they do not count among the newest.
+
+-- 1. Expired jobs go first, so that they do not count among the newest.
 local due = call('ZRANGEBYSCORE', base .. 'due:ended', '-inf', nowText, 'LIMIT', '0', '${maintenanceBatchMax}')
 for _, id in ipairs(due) do
   local job = read(id)
@@ -58,10 +62,14 @@ for _, id in ipairs(due) do
 end
 flushExpired()
 if #due == ${maintenanceBatchMax} then return 1 end
+
+-- 2. Choose the oldest jobs: a batch, and as many more as may have to be spared.
 local scanned = math.min(call('ZCARD', key) - keep, ${maintenanceBatchMax} + call('ZCARD', base .. 'due:reporting'), ${trimScannedMax})
 if scanned <= 0 then return 0 end
 local ids, trimmed = call('ZRANGE', key, '0', integerText(scanned - 1)), 0
--- Only a job's row tells its tags, its unique key and whether it is reporting. If no job has those, no row is read.
+
+-- 3. Only a job's row tells its tags, its unique key and whether it is reporting. If no job has those, and expired jobs are not
+-- being kept, all are deleted without reading a row.
 if tonumber(linger or 0) <= now and call('EXISTS', base .. 'tags', base .. 'due:reporting') == 0 then
   local keys = {}
   for at, id in ipairs(ids) do
@@ -72,10 +80,17 @@ if tonumber(linger or 0) <= now and call('EXISTS', base .. 'tags', base .. 'due:
   call('ZREM', key, unpack(ids))
   return scanned == ${maintenanceBatchMax} and 1 or 0
 end
+
+-- 4. Otherwise each expires by itself. Of a job whose key is gone, only the member is left to remove.
 for _, id in ipairs(ids) do
   local job = read(id)
   if not job or job[STATE] == 'ended' then
-    if job then job[DUE] = nowText expire(id, job, linger) else put('at:' .. ARGV[1], id, false) end
+    if job then
+      job[DUE] = nowText
+      expire(id, job, linger)
+    else
+      put('at:' .. ARGV[1], id, false)
+    end
     trimmed = trimmed + 1
     if trimmed == ${maintenanceBatchMax} then break end
   end

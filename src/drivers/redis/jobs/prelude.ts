@@ -73,6 +73,7 @@ export const inlineFields = (script: string): string =>
 /** The part of the prelude that adding a plain job needs. */
 export const basics: string = `
 local call, decode, encode, format = redis.call, cjson.decode, cjson.encode, string.format
+-- The prefix of the name's keys: its key without the final "name".
 local base = string.sub(KEYS[1], 1, -5)
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -83,9 +84,13 @@ local function formatInteger(number)
   local low = math.fmod(number, 1e9)
   return format('%d%09d', (number - low) / 1e9, low)
 end
+-- The same with a cache, since the jobs of a batch share most of their times.
 local function integerText(number)
   local text = texts[number]
-  if not text then text = formatInteger(number) texts[number] = text end
+  if not text then
+    text = formatInteger(number)
+    texts[number] = text
+  end
   return text
 end
 local nowText = formatInteger(now)
@@ -97,40 +102,66 @@ local function notify(channel, kind) redis.pcall('PUBLISH', channel .. kind, '')
 
 export const jobFunctions: string = `
 ${fieldConstants}
+
+-- The changes that flush has yet to write:
+--   sets:   for each sorted set, one pending ZADD or ZREM as a list of its words
+--   busy:   for each group, the change in its number of running jobs
+--   groups: for each group, how its waiting jobs have changed: grown, shrunk, mixed (both), or emptied (known to be empty)
 local sets, busy, groups = {}, {}, {}
--- The score false removes the member.
+
+-- Adds a member to a sorted set, or removes it if the score is false. The set's pending command is extended if it is of the same
+-- kind and has room, and is otherwise sent first, which keeps the order. Lua unpacks fewer than 8,000 words at once.
 local function put(part, member, score)
   local words = sets[part]
   if words then
     local length = #words
     if length < 4000 and words[1] == (score and 'ZADD' or 'ZREM') then
-      if score then words[length + 1] = score words[length + 2] = member else words[length + 1] = member end
+      if score then
+        words[length + 1] = score
+        words[length + 2] = member
+      else
+        words[length + 1] = member
+      end
       return
     end
     call(unpack(words))
   end
   sets[part] = score and { 'ZADD', base .. part, score, member } or { 'ZREM', base .. part, member }
 end
+
+-- Sends a command with any number of arguments, in pieces. Returns the sum of the replies.
 local function send(command, key, words)
   local count = 0
   for from = 1, #words, 4000 do count = count + call(command, key, unpack(words, from, math.min(from + 3999, #words))) end
   return count
 end
--- Returns whether a group has got its first waiting job.
+
+-- Writes the pending changes. Returns whether a group has got its first waiting job.
 local function flush()
   local isNewGroup = false
-  for part, words in pairs(sets) do call(unpack(words)) sets[part] = nil end
+  for part, words in pairs(sets) do
+    call(unpack(words))
+    sets[part] = nil
+  end
+
+  -- The key "groups" lists exactly the groups with waiting jobs. One that has only shrunk, and is not empty, is listed already.
   if next(groups) then
     local filled, emptied = {}, {}
     for group, change in pairs(groups) do
       local exists = change == 'grown' or (change ~= 'emptied' and call('EXISTS', base .. 'ready:' .. group) == 1)
-      if not exists then emptied[#emptied + 1] = group
-      elseif change ~= 'shrunk' then filled[#filled + 1] = '0' filled[#filled + 1] = group end
+      if not exists then
+        emptied[#emptied + 1] = group
+      elseif change ~= 'shrunk' then
+        filled[#filled + 1] = '0'
+        filled[#filled + 1] = group
+      end
     end
     if #emptied > 0 then send('ZREM', base .. 'groups', emptied) end
     if #filled > 0 then isNewGroup = send('ZADD', base .. 'groups', filled) > 0 end
     groups = {}
   end
+
+  -- A group without running jobs has no field in "busy".
   for group, by in pairs(busy) do
     if by ~= 0 and call('HINCRBY', base .. 'busy', group, integerText(by)) <= 0 then call('HDEL', base .. 'busy', group) end
     busy[group] = nil
@@ -138,6 +169,7 @@ local function flush()
   return isNewGroup
 end
 
+-- Sets one of the last fields of a row. The unused ones before it become false, because a JSON array has no gaps.
 local function setOptional(job, field, value)
   for at = TAGS, field - 1 do job[at] = job[at] or false end
   job[field] = value
@@ -154,23 +186,44 @@ local function isKeptAs(id, status, changed)
 end
 
 local function markGroup(group, change) groups[group] = (groups[group] or change) == change and change or 'mixed' end
+
+-- These functions change a job's row in memory, and its indexes. The caller saves the row.
+-- leave takes a job out of the indexes of its state, and enter puts it into those of a new one.
 local function leave(id, job)
   local state, group = job[STATE], job[GROUP]
   put('due:' .. state, id, false)
-  if state == 'waiting' then put('ready:' .. group, id, false) markGroup(group, 'shrunk')
-  elseif state == 'running' then busy[group] = (busy[group] or 0) - 1 job[LEASE] = ''
-  elseif job[DEBOUNCE] ~= '' then call('HDEL', base .. 'debounce', job[DEBOUNCE]) job[DEBOUNCE] = '' end
+  if state == 'waiting' then
+    put('ready:' .. group, id, false)
+    markGroup(group, 'shrunk')
+  elseif state == 'running' then
+    busy[group] = (busy[group] or 0) - 1
+    job[LEASE] = ''
+  elseif job[DEBOUNCE] ~= '' then
+    call('HDEL', base .. 'debounce', job[DEBOUNCE])
+    job[DEBOUNCE] = ''
+  end
 end
 local function enter(id, job, state, due)
   local group = job[GROUP]
   job[STATE], job[DUE] = state, due
   put('due:' .. state, id, due)
-  if state == 'waiting' then put('ready:' .. group, id, job[ORDER]) markGroup(group, 'grown')
-  elseif state == 'running' then busy[group] = (busy[group] or 0) + 1 end
+  if state == 'waiting' then
+    put('ready:' .. group, id, job[ORDER])
+    markGroup(group, 'grown')
+  elseif state == 'running' then
+    busy[group] = (busy[group] or 0) + 1
+  end
 end
+
+-- Within one state only the due time changes, so the job keeps its lease or its debounce key.
 local function move(id, job, state, due)
-  if state == job[STATE] then job[DUE] = due put('due:' .. state, id, due)
-  else leave(id, job) enter(id, job, state, due) end
+  if state == job[STATE] then
+    job[DUE] = due
+    put('due:' .. state, id, due)
+  else
+    leave(id, job)
+    enter(id, job, state, due)
+  end
 end
 local function setStatus(id, job, status)
   if status == job[STATUS] then return end
@@ -178,15 +231,23 @@ local function setStatus(id, job, status)
   put('at:' .. status, id, nowText)
   job[STATUS], job[CHANGED] = status, nowText
 end
+
 local function tagPrefix(name, value) return name .. '\\0' .. value .. '\\0' end
 local function indexTags(id, tags, score)
   for name, value in pairs(tags) do put('tags', tagPrefix(name, value) .. id, score) end
 end
 local function setTags(id, job, tags)
-  if job[TAGS] then indexTags(id, job[TAGS], false) job[TAGS] = false end
-  if tags and next(tags) then indexTags(id, tags, '0') job[TAGS] = tags end
+  if job[TAGS] then
+    indexTags(id, job[TAGS], false)
+    job[TAGS] = false
+  end
+  if tags and next(tags) then
+    indexTags(id, tags, '0')
+    job[TAGS] = tags
+  end
 end
 local function uniqueMember(key, id) return tagPrefix('', key) .. id end
+
 local function deleteJob(id, job)
   leave(id, job)
   put('at:' .. job[STATUS], id, false)
@@ -194,6 +255,7 @@ local function deleteJob(id, job)
   if job[UNIQUE] then put('tags', uniqueMember(job[UNIQUE], id), false) end
   setTags(id, job, false)
   if job[ENTRIES] == 0 and not job[OUTPUT] then return call('DEL', base .. 'job:' .. id) end
+  -- UNLINK frees a large job in the background.
   call((job[OUTPUT] or job[ENTRIES] > 64) and 'UNLINK' or 'DEL', base .. 'job:' .. id, base .. 'log:' .. id, base .. 'keys:' .. id)
 end
 
@@ -263,6 +325,7 @@ local results = {}
 for index, request in ipairs(requests) do
   base = string.sub(KEYS[index], 1, -5)
   local isDone, result = pcall(forName, request, KEYS[index])
+  -- The buffered changes of a name that failed are dropped, or they would be written under the next name's keys.
   if not isDone then
     result, sets, busy, groups = type(result) == 'table' and result.err or tostring(result), {}, {}, {}
     for _, code in ipairs({ 'OOM', 'READONLY', 'MISCONF', 'NOREPLICAS' }) do

@@ -151,6 +151,7 @@ export function openNamespace(
     isThorough: false,
   }
   return withServers(client, options, async (unprefixed, primaries) => {
+    // An unusable server is refused before anything is written.
     for (const { facts } of primaries) {
       const error = findServerError(facts, use.mayEvict)
       if (error) throw error
@@ -160,12 +161,15 @@ export function openNamespace(
     const connection = withKeyPrefix(unprefixed, placement.keyPrefix)
     const settings = createStoredSettings(connection)
     const writeMarkers = (): Promise<void> => markNamespace(connection, namespace, placement)
+    // If the server loses its data while the process runs, the markers and the settings are written again.
     const health = createHealthCheck(connection, context, () =>
       writeMarkers().then(settings.restore),
     )
     const migrationTarget = createMigrationTarget(context, connection)
+
     let moveMark: string | undefined
     let refusesWork = false
+    // A node requests ports. A tool that only wants `migrations` requests none, and decides for itself when to run them.
     if (ports?.length !== 0) {
       const [findings, storedMarker] = await Promise.all([
         collectFindings(primaries, use, namespace, placement.keyPrefix),

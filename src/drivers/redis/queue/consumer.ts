@@ -9,8 +9,8 @@ import type { Delivery } from '../../../core/ports/queue-store.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { PullSource, SettledDelivery } from '../../shared/pull-consumer/pull-consumer.ts'
 import type { RedisConnection } from '../client.ts'
+import { exchangeScript, requeueScript } from './consumer-scripts.ts'
 import { decodeMessage } from './message.ts'
-import { exchangeScript, requeueScript } from './scripts.ts'
 import type { RunQueueScript } from './types.ts'
 
 export interface RedisConsumerOptions {

@@ -43,6 +43,7 @@ import { redisRateItems } from './rates.ts'
 import { readClock, redisRecordItems } from './records.ts'
 import { scanKeys } from './scan.ts'
 
+/** Sets the move's marker to ARGV[2] if it is ARGV[1], which is empty for none. */
 const swapScript = `
 if (redis.call('GET', KEYS[1]) or '') ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2])
@@ -119,6 +120,7 @@ export function redisTransfer(
   )
 }
 
+/** The highest fencing token or incarnation of the namespace, above which the target's numbers must begin. */
 async function readHighestNumber(
   connection: RedisConnection,
   namespace: string,
@@ -200,6 +202,7 @@ function redisKeyspace(
   const unlink = (key: string) => connection.command('UNLINK', connection.keyPrefix + key)
 
   async function* dataKeys(): AsyncIterable<readonly string[]> {
+    // The keys of `shop:eu` also look like keys of `shop`.
     const longer = (await listNamespaces()).filter(
       (other) => other.startsWith(`${namespace}:`) || other.startsWith(`${namespace}/`),
     )

@@ -48,7 +48,7 @@ for _, token in ipairs(ARGV) do
   if size >= ${pageSizeMax} then break end
   local entry, mark = call('HGET', MESSAGES, token), call('HGET', MARKS, token)
   if entry then
-    local id, key = parts(entry)
+    local id, key = idAndKey(entry)
     local position, due = call('ZSCORE', DEAD, token), call('ZSCORE', DELAYED, token)
     local state = position and 'dead' or due and 'delayed'
       or call('ZSCORE', BLOCKED, key .. '\\0' .. token) and 'blocked' or 'ready'
@@ -84,7 +84,7 @@ const writeScript = `${prelude}
 for at = 1, #ARGV, 8 do
   local token, entry, state, mark, since, position, reason, order = unpack(ARGV, at, at + 7)
   if call('HSETNX', MESSAGES, token, entry) == 1 then
-    local id, key = parts(entry)
+    local id, key = idAndKey(entry)
     if mark ~= '' then call('HSET', MARKS, token, mark) end
     if order ~= '' then call('HSET', ORDER, key, order) end
     if state == 'dead' then
