@@ -41,7 +41,7 @@ export const logs = [
   mutant(
     'limits-one-by-one',
     'logs',
-    'src/drivers/sqlite/rates/rates.ts',
+    'src/drivers/sqlite/rates/take-statement.ts',
     'p.cost * a.allowed',
     'p.cost * (p.cost * p.every <= p.capacity * p.every - p.used)',
     'of several limits, those that could give lose what the others refused',
