@@ -1,5 +1,8 @@
 /**
  * Registry in etcd: a session is an etcd lease, and its entries are keys that live on it. Watches are those of etcd.
+ *
+ * An entry's value is the session's incarnation, a space and the user's value. The incarnation comes from the revision at which
+ * the session's own key was written, so it grows with every session.
  */
 
 import { isHoldfastError, outcomeOf } from '../../core/errors/errors.ts'
@@ -77,6 +80,7 @@ export function etcdRegistry(
       return registrySession(runtime, session, {
         keepAlive: () => client.keepAlive(lease, options.ttlMs / 4),
         async register(key, value) {
+          // One transaction writes the key if it does not exist, or else if it lives on this session's lease.
           const isFree: Condition = { ...isOwned(key), of: 'create', to: 0n }
           const entry = { put: prefix + key, value: `${incarnation} ${value}`, lease }
           const ifOwned = { compare: [isOwned(key)], success: [entry] }
@@ -120,6 +124,7 @@ interface WatchOptions {
   list(keys: KeyRange): Promise<{ entries: RegistryEntry[]; revision: bigint }>
 }
 
+/** Yields a snapshot and then its changes, and begins again whenever the watch fails. An outage yields `silence` once. */
 async function* watchEntries(
   runtime: Runtime,
   options: WatchOptions,
@@ -152,6 +157,7 @@ async function* changesSince(
   { client, keys, prefix, entryOf, list, signal, silentAfterMs }: WatchOptions,
   revision: bigint,
 ): AsyncGenerator<RegistryNews> {
+  // `follow` fills these in the background, and the loop below empties them. A key is in at most one, by its latest change.
   const put = new Map<string, RegistryEntry>()
   const gone = new Set<string>()
   const changed = notifier(timers)

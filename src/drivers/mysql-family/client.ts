@@ -97,7 +97,9 @@ export interface MysqlConnection extends MysqlStatements, Polls {
 }
 
 const deadlockRetriesMax = 20
+/** A changed snapshot, and a deadlock. */
 const deadlockCodes: readonly unknown[] = [1020, 1213]
+/** `SET TRANSACTION` in a procedure fails with this if the connection already has an open transaction. */
 const transactionInProgress = 1568
 /** No such table, no such procedure. */
 const missingObjectCodes: readonly unknown[] = [1146, 1305]
@@ -125,6 +127,7 @@ export function createMysqlConnection(
     return current
   })
 
+  /** The steps of `prepareLater` that have run, and must run again if the tables disappear. */
   const extraSchemaSteps: ((server: ServerKind) => Promise<unknown>)[] = []
   /** This runs on first use, because a service that only joins transactions needs no tables, nor the privilege to create them. */
   const ensureReady = openOnce(async () => {
@@ -162,6 +165,7 @@ export function createMysqlConnection(
         return result
       } catch (error) {
         if (retries === 0 && missingObjectCodes.includes(errnoOf(error))) {
+          // Of the statements that fail together, only the first reports it and starts the preparation again.
           if (ensureReady.attempt === prepared) reportReset('the tables')
           ensureReady.forget(prepared)
           continue
@@ -256,10 +260,12 @@ function createSizedBatch(report: (error: unknown) => void): SizedBatch {
     try {
       return await limits.use(names, run)
     } catch (error) {
+      // With writes, the server's own rows can be left out. Without, their limit can fall until it reaches the minimum.
       const canShrink = names.length > 0 && (writes > 0 || bytes > batchBytesMin)
       if (!isTooLarge(error) || (!canShrink && writes <= 1)) throw error
       report(error)
       try {
+        // `limits.use` has already lowered the limit for the next `send`.
         if (canShrink) return await (writes > 0 ? run(0) : send(names, run))
       } catch (next) {
         // Group Replication also gives 3100 when a member loses its group, so the first outcome may be unknown.

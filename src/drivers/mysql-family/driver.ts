@@ -99,6 +99,7 @@ export function createMysql2Driver(
       const { pool, release } = await retain(timers)
       const { outages, close: closeOutages } = driverOutages(context)
       const moveGuard = createMoveGuard(context, owned !== undefined)
+      // `prepare` runs before the first statement, by when `database` below exists.
       const connection = createMysqlConnection(pool, {
         runtime,
         product,

@@ -119,6 +119,7 @@ export function createPostgresConnection(
 ): PostgresConnection {
   const { timers, responseTimeoutMs = 5_000, outages = unreported, direct, schema } = options
   const { isPrepared: mayPrepare = true, pollMs = pollMsDefault } = options
+  /** Shared with the statement builder and the dispatcher. `adapt`, `adaptToError` and `onTested` change it in place. */
   const traits: SessionTraits = {
     isPrepared: mayPrepare,
     setsIsolation: false,
@@ -149,6 +150,7 @@ export function createPostgresConnection(
   /** A setting or a pooler may change while the process runs. @returns whether statements have a new form. */
   function adaptToError(error: unknown): boolean {
     const state = sqlStateOf(error)
+    // A serialization failure, so the session's default is no longer READ COMMITTED.
     if (state === '40001') traits.setsIsolation = true
     // The prepared statement is missing, or already exists.
     else if (state === '26000' || state === '42P05') traits.isPrepared = false
@@ -156,6 +158,10 @@ export function createPostgresConnection(
     return true
   }
 
+  /**
+   * Sends a statement. It is retried after a lost lock, and once in a new form. Each of those errors has rolled it back.
+   * @param values `undefined` for a statement that must not be prepared.
+   */
   async function run<Row>(
     text: string,
     values: readonly PostgresArgument[] | undefined,
@@ -165,6 +171,8 @@ export function createPostgresConnection(
       requireOpen()
       notifications.onStatement()
       const statement = buildStatement(text, values)
+      // Two steps may precede the statement on its connection: `check`, and discarding plans that a table has outgrown. Each
+      // returns a promise only if it has work, so that the usual statement is sent without a delay.
       const sendOn = (connection: BorrowedConnection): Promise<readonly unknown[]> => {
         const discarding =
           statement.name === undefined ? undefined : growth.beforeStatement(connection)

@@ -143,7 +143,7 @@ const closeStatement: string = `with gone as (delete from holdfast_registry_sess
     where registry = $1 and incarnation = $2::bigint returning 1)
   select ${notify} from gone`
 
-/** $2 prefix. */
+/** $2 is a list of prefixes. `place` is the position of a row's prefix in that list, from 1. */
 const entriesStatement: string = `select asked.place::int as place, listed.*
   from unnest($2::text[]) with ordinality as asked (prefix, place), lateral (
     select e.key, e.value, e.incarnation::text as incarnation

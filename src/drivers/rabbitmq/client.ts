@@ -110,6 +110,7 @@ export function reconnectingConnection(
   timers: Timers,
   onOpen?: (connection: AmqpConnection) => void,
 ): Reconnecting<AmqpConnection> {
+  /** Kept so that `close` can destroy the socket of a server that does not answer. */
   let last: AmqpConnection | undefined
   const connections = reconnecting(async () => {
     const connection = await withConnectTimeout(timers, connect(heartbeat))
@@ -190,6 +191,10 @@ interface Closable extends Emitter {
   close(): Promise<unknown>
 }
 
+/**
+ * `current` is the one attempt that all callers share, while it is opening or open. Its failure or its `close` event forgets it,
+ * unless a newer attempt has already replaced it.
+ */
 function reconnecting<Value extends Closable>(open: () => Promise<Value>): Reconnecting<Value> {
   let current: Promise<Value> | undefined
   let isClosed = false

@@ -158,6 +158,7 @@ export function sessionClient(runtime: Runtime, settings: SessionSettings): Zook
 
 /** The kind of watch that the server has set. Only `exists` sets one on a missing node. */
 function watchKindOf(type: number, error: number): WatchKind | undefined {
-  if (error !== 0) return type === requestTypes.exists && error === -101 ? 'exist' : undefined
+  const noNode = -101
+  if (error !== 0) return type === requestTypes.exists && error === noNode ? 'exist' : undefined
   return type === requestTypes.children ? 'child' : 'data'
 }

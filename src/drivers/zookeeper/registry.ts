@@ -128,6 +128,10 @@ interface RegistryCache {
   subscribe(changed: () => void): () => void
 }
 
+/**
+ * A copy of the entries with a prefix. A watch of ZooKeeper fires once, so whatever is not marked stale has a watch, and each read
+ * sets a new one. A mark is cleared before its read, so that a change during the read marks it again.
+ */
 function registryCache(sessions: ZookeeperSessions, root: string, prefix: string): RegistryCache {
   const entries = new Map<string, RegistryEntry>()
   /** Names of nodes that have changed since they were read. */
@@ -135,14 +139,15 @@ function registryCache(sessions: ZookeeperSessions, root: string, prefix: string
   let areNamesStale = true
   let client: ZookeeperClient | undefined
   let changed = (): void => {}
-  let stop = (): void => {}
+  let unsubscribe = (): void => {}
 
+  /** Watches end with their session, so with another client everything is stale. */
   async function useClient(): Promise<ZookeeperClient> {
     const current = sessions.main()
     if (current === client) return current
-    stop()
+    unsubscribe()
     client = current
-    stop = current.onInterruption(() => changed())
+    unsubscribe = current.onInterruption(() => changed())
     areNamesStale = true
     for (const name of entries.keys()) stale.add(name)
     await ensure(current, root)
@@ -187,7 +192,7 @@ function registryCache(sessions: ZookeeperSessions, root: string, prefix: string
       changed = listener
       return () => {
         changed = () => {}
-        stop()
+        unsubscribe()
       }
     },
   }

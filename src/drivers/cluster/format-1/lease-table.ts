@@ -50,6 +50,7 @@ export function leaseTable(nextToken: () => bigint): LeaseTable {
   const rows: OrderedMap<LeaseRow> = orderedMap()
   const ends = createExpiryIndex()
 
+  /** Stores a row, or deletes one that is free and has no waiters. A free row next changes when its first waiter expires. */
   function load(row: LeaseRow): void {
     const { name, attemptId, line } = row
     const [firstWaiterEndsMs] = line.values()
@@ -80,6 +81,7 @@ export function leaseTable(nextToken: () => bigint): LeaseTable {
       if (isHeld(row, nowMs) && row.attemptId === attemptId) return
       const line = living(row.line, nowMs)
       const [first = attemptId] = line.keys()
+      // The request waits if the lease is held or another attempt is first. Only a grant takes a token.
       if (isHeld(row, nowMs) || first !== attemptId) {
         if (queueForMs === undefined || (line.size >= lineMax && !line.has(attemptId))) return
         load({ ...row, line: line.set(attemptId, nowMs + queueForMs) })

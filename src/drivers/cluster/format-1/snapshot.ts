@@ -65,6 +65,7 @@ export function snapshotTexts(state: State): Iterable<string> {
 /** Fills an empty state. Lines of the registry are skipped. @throws {CorruptDataError} */
 export function loadText(state: State, texts: Iterable<string>): void {
   const clients: SessionPicture<string>[] = []
+  // A line belongs to the latest `keyspace` and `space` line before it. Records are loaded at the end, when all have been read.
   const loads: (() => void)[] = []
   let current = keyspace()
   let spaces: { space: string; rows: RecordRow[]; sums: CounterRow[] }[] = []
@@ -72,6 +73,7 @@ export function loadText(state: State, texts: Iterable<string>): void {
   let isWhole = false
   for (const text of splitLines(texts)) {
     const [word, value] = parseLine(text) as unknown as Line
+    // The last line must be `end`, with the number of lines before it.
     isWhole = word === 'end' && value === count
     count += 1
     if (word === 'machine') {

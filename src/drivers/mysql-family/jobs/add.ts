@@ -1,5 +1,10 @@
 /**
- * Adding jobs: a batch, and one job in the user's transaction.
+ * Adding jobs: a batch, and one job in the user's transaction. The procedures are in `../routines/jobs.sql`.
+ *
+ * A batch uses the cheapest procedure that can take it. A plain job is one without tags, entry, debounce key or unique key.
+ * - `holdfast_job_add_single`: one plain job. If its id is taken or locked, the general procedure is called next.
+ * - `holdfast_job_add_new`: several small plain jobs. It falls back to the general procedure by itself.
+ * - `holdfast_job_add_batch`: the general procedure, which returns a row for each job that it did not add.
  */
 import { UnavailableError } from '../../../core/errors/errors.ts'
 import type { LeaseTerms } from '../../../core/ports/jobs/job-exchange.ts'
@@ -25,6 +30,7 @@ import { encodeTags, type TagDigests } from './tags.ts'
 const dueAtOf = ({ dueAtMs }: NewJob): number | undefined =>
   dueAtMs && Math.min(neverMs, Math.ceil(dueAtMs))
 
+/** A job as the procedures read it from JSON. */
 export function encodeJob(digestsOf: TagDigests, scope: string, job: NewJob): object {
   const { id, input, meta, group, priority, delayMs, hasParent, debounce, unique, entry } = job
   return {
@@ -70,6 +76,7 @@ async function addSingle(
   values.push(lease, ttlMs, Number(pins), storedAttempt)
   try {
     const [row] = await callProcedure(connection, 'holdfast_job_add_single', values)
+    // `is_taken` says that the id exists. The `taken` of a result is the job that was leased as it was added.
     if (row === undefined) return { outcome: 'added' }
     if (row.is_taken) return undefined
     return { outcome: 'added', taken: toTakenJob(job, terms as LeaseTerms, Number(row.leased_at)) }
@@ -158,6 +165,12 @@ const generatedId = /^[0-9a-f]{32}$/
  * Adds a job in the user's transaction. A lock would last until the user's commit, so a duplicate is detected without one:
  * from the transaction's snapshot and, since that may be stale, from the committed row. The first statement is the write, so
  * that it precedes the commit even if the user did not await this call.
+ *
+ * `holdfast_job_add_in` either decides (`added`, `debounced`, `joined`, `exists`), or needs a committed row, which only another
+ * connection can read without a lock:
+ * - `held`: another job was the last to have the unique key. `readHolder` judges that job, and the call is repeated.
+ * - `visible`: the snapshot has a job with this id. If it has since been deleted, the call is repeated without the snapshot.
+ * - `unreadable`: the id is taken, and the transaction cannot read its job.
  */
 export function* addInTransaction(add: TransactionalAdd): TransactionPart<AddResult> {
   const { job } = add
@@ -173,11 +186,15 @@ export function* addInTransaction(add: TransactionalAdd): TransactionPart<AddRes
       if (holder.holder === 'joined') return { outcome: 'joined', id: holder.holder_id }
       continue
     }
+
+    // The outcome is `visible` or `unreadable`.
     const read = yield* waitFor(add.readCommitted(job.id))
     const committed = read.status === 'fulfilled' ? read.value : undefined
-    // The next call finds out under a lock.
-    checksSnapshot = false
-    if (outcome === 'visible' && committed === undefined) continue
+    if (outcome === 'visible' && committed === undefined) {
+      // The job was deleted or could not be read. The next call finds out under a lock.
+      checksSnapshot = false
+      continue
+    }
     if (read.status === 'rejected') {
       const message = `the id "${job.id}" is taken, and its job could not be read`
       throw new UnavailableError(message, { cause: read.reason })
@@ -192,6 +209,12 @@ export function* addInTransaction(add: TransactionalAdd): TransactionPart<AddRes
 interface Holder {
   readonly holder_id: string
   readonly holder_created: number
+  /**
+   * - `joined`: it still holds the key, and the new job joins it.
+   * - `free`: it has released the key.
+   * - `lock`: it may start at any moment, or could not be read, so the procedure decides under a lock.
+   * - `absent`: it is not committed, so only a job of this transaction can hold the key.
+   */
   readonly holder: 'joined' | 'free' | 'lock' | 'absent'
 }
 
@@ -217,7 +240,11 @@ function* readHolder(
 const outcomes = `convert(${outcomesVariable} using utf8mb4)`
 const fromHex = (hex: string): string => Buffer.from(hex, 'hex').toString()
 
-/** No value is empty or needs escaping, so the session's `sql_mode` changes none. */
+/**
+ * Calls `holdfast_job_add_in`, and reads and removes its outcome, which it leaves in a session variable unless that is `added`.
+ * No value is empty or needs escaping, so the session's `sql_mode` changes none.
+ * @returns the outcome and its details, with texts in hex.
+ */
 function* callAddIn(
   { scope, job, digestsOf, token, onWritten }: TransactionalAdd,
   checksSnapshot: boolean,

@@ -20,6 +20,7 @@ export interface WriteContext {
 
 type EncodedWrite = Record<string, unknown>
 
+/** All writes as one list. Writes to the same job share the number `job`, which is the index of the first of them. */
 export function encodeWrites(
   context: WriteContext,
   requests: readonly { scope: string; writes: readonly { write: JobWrite }[] }[],
@@ -41,6 +42,7 @@ export function encodeWrites(
 
 const roundUp = (ms: number | undefined): number | undefined => ms && Math.ceil(ms)
 
+/** The field `changes`: JSON text whose form depends on the move. Only `retry`, `delete` and `reschedule` have it. */
 function encodeChanges(
   { digestsOf, skipsNewKeys }: WriteContext,
   scope: string,
@@ -96,6 +98,7 @@ function encodeWrite(
   }
 }
 
+/** The maintenance and the take of one name. A take has either a limit and a cursor, or the worker's own shares. */
 export function encodeRequest({
   scope,
   exchange: { tends: runsMaintenance, take },

@@ -1,5 +1,10 @@
 /**
- * Runs the exchanges of many job names with the cheapest procedure that can, and parses its rows.
+ * Runs the exchanges of many job names with the cheapest procedure that can, and parses its rows. An exchange is a name's writes,
+ * its maintenance (`tends`), a take, and a request for the counts of its groups (`survey`).
+ *
+ * `holdfast_job_append_single` appends one journal entry, and `holdfast_job_exchange_single` ends one job, takes jobs, or both.
+ * If they cannot finish, they change and select nothing, and `holdfast_job_exchange_batch` does the work. The comments in
+ * `../routines/jobs.sql` describe the rows.
  */
 
 import type { Exchange, SurveyResult, WriteResult } from '../../../core/ports/jobs/job-exchange.ts'
@@ -46,6 +51,7 @@ export async function exchangeBatch(
     )
   } catch (error) {
     if (!isLockTimeout(error)) throw error
+    // The write `retry` inserts the row of its unique key, and an insert waits for a lock even in a call that skips locked rows.
     const mayInsertKeys =
       !context.skipsNewKeys &&
       requests.some(({ exchange }) => exchange.writes.some(({ move }) => move?.to === 'retry'))
@@ -99,6 +105,10 @@ async function callSingle(
 
 const compare = (a: string, b: string): number => Number(a > b) - Number(a < b)
 
+/**
+ * The general procedure. A call that waits for locks takes them in the order of names and ids, so that two calls cannot deadlock.
+ * `index` and `place` remember the caller's order of requests and writes, in which the results are returned.
+ */
 async function callExchange(
   context: ExchangeContext,
   unsorted: readonly ScopedExchange[],
@@ -111,6 +121,7 @@ async function callExchange(
     return { scope, exchange, index, writes }
   })
   if (waits) requests.sort((a, b) => compare(a.scope, b.scope))
+
   const maintains = unsorted.some(({ exchange }) => exchange.tends)
   const sweeps = maintains && sweep.dueAtMs <= clock.monotonicMs()
   if (sweeps) sweep.dueAtMs = clock.monotonicMs() + sweepEveryMs
@@ -128,6 +139,7 @@ async function callExchange(
     bytes,
   ])
 
+  // The first row describes the call. Each other row is a job, or belongs to the group counts of one request.
   const [call = {}] = rows
   if (Number(call.has_more_orphans) === 1) sweep.dueAtMs = Number.NEGATIVE_INFINITY
   const nowMs = Number(call.t)
@@ -139,6 +151,7 @@ async function callExchange(
     if (row.part === 'job') jobs.set(Number(row.seq), toStoredJob(row))
     else if (row.part !== 'call') countRows[Number(row.request)]?.push(row)
   }
+
   const results: BatchExchangeResult[] = []
   for (const [position, { exchange, index, writes }] of requests.entries()) {
     const written: (WriteResult | Locked)[] = []
@@ -152,12 +165,14 @@ async function callExchange(
       ...(isTruncated === 1 && { isTruncated: true }),
       surveyed: parseGroupCounts(countRows[position] ?? [], nowMs),
     }
+    // A timed pause concerns only a request that wanted jobs.
     const isHeldUp = pauseMs > 0 && (exchange.take ?? exchange.survey) !== undefined
     results[index] = withPause(result, isHeldUp ? pauseMs : undefined)
   }
   return results
 }
 
+/** What the procedure reports for one request. `seqs` are the jobs that it has leased, or that must be reported to a parent. */
 type Summary = [
   dueMs: number,
   hasMoreDue: number,
@@ -166,7 +181,10 @@ type Summary = [
   ...seqs: number[],
 ]
 
-/** Two procedures report the outcomes of writes. Each begins with the number of its write, which counts from 1. */
+/**
+ * The outcomes of all writes, in the order in which they were sent. They come in two lists, since some writes are applied
+ * together and the others one by one. Each outcome begins with the number of its write, which counts from 1.
+ */
 function orderOutcomes({ applied, written }: Rows[number]): readonly string[] {
   const bySets = JSON.parse(String(applied)) as readonly string[]
   const oneByOne = String(written).split(';').slice(0, -1)
@@ -194,6 +212,7 @@ function collectJobs(
   const selected = seqs.flatMap((seq) => {
     const job = jobs.get(Math.abs(seq))
     if (job === undefined) return []
+    // A negated `seq` marks a job whose row does not count this attempt.
     return seq < 0 ? { ...job, attempt: job.attempt + 1 } : job
   })
   return {

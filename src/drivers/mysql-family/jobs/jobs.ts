@@ -60,6 +60,7 @@ const outputStatement = `select value from holdfast_job_output_value
   where output_id = (select output_id from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
   order by position limit ?`
 
+/** A running job whose lease has expired counts as ready. All four parameters are the scope. */
 const totalsStatement = `select queued + running - leased as ready, leased,
     ${nowMs} - least(coalesce(queued_since, ${neverMs}), coalesce(first_expiry, ${neverMs})) as oldest,
     (select paused from holdfast_job_name where scope = ?) as paused, ${pausedUntil('?')} as paused_until
@@ -78,6 +79,7 @@ export function mysqlJobs(
   const ensureTables = connection.prepareLater((server) =>
     ensureSchema(context, database, mysqlSchemas[server].jobs),
   )
+  /** The kind of each name that this process has declared, so that it can declare the name again. */
   const kinds = new Map<string, JobKind>()
   const watchers = topicSubscribers()
   const idleNames = new IdleNames(connection.poll, scope)
@@ -87,6 +89,7 @@ export function mysqlJobs(
     watchers.notify(`${kind}:${name}`)
   }
 
+  /** @param paused 1 pauses the name, and `null` leaves that as it is. */
   async function declare(name: string, kind: JobKind, paused: number | null): Promise<JobKind> {
     await ensureTables()
     const values = [scope(name), namespace, name, kind, paused]
@@ -145,19 +148,15 @@ export function mysqlJobs(
     },
     async exchange(requests, { isHeartbeat = false, waitsForLocks = false } = {}) {
       const statements = isHeartbeat ? connection.urgent : connection
-      const call = () =>
-        connection.sized(
-          requests.flatMap(({ name, exchange }) =>
-            exchange.tends || exchange.take ? scope(name) : [],
-          ),
-          (bytes) =>
-            exchangeBatch(
-              { ...exchangeContext, statements, bytes },
-              requests.map(({ name, exchange }) => ({ scope: scope(name), exchange })),
-              waitsForLocks,
-            ),
-          requests.reduce((sum, { exchange }) => sum + exchange.writes.length, 0),
-        )
+      // Only maintenance and takes let the server choose rows, so only their names have a limit in bytes.
+      const limitedScopes = requests.flatMap(({ name, exchange }) =>
+        exchange.tends || exchange.take ? scope(name) : [],
+      )
+      const scoped = requests.map(({ name, exchange }) => ({ scope: scope(name), exchange }))
+      const writeCount = requests.reduce((sum, { exchange }) => sum + exchange.writes.length, 0)
+      const run = (bytes: number) =>
+        exchangeBatch({ ...exchangeContext, statements, bytes }, scoped, waitsForLocks)
+      const call = () => connection.sized(limitedScopes, run, writeCount)
       const results = await call().catch(async (error: unknown) => {
         if (!isReset(error)) throw error
         await declareMissing(requests.map(({ name }) => name))
@@ -170,6 +169,7 @@ export function mysqlJobs(
     },
   }
 
+  /** The shared poll answers for idle names, except when the sweep of orphaned rows is due, which needs the procedure. */
   const exchange: JobBatchStore['exchange'] = (requests, options) => {
     const send = (busy: typeof requests) => batch.exchange(busy, options)
     const isSweepDue = exchangeContext.sweep.dueAtMs <= runtime.clock.monotonicMs()

@@ -97,15 +97,17 @@ async function listByTags(source: ListSource, page: JobPage, tags: JobTags): Pro
   return next === undefined ? { jobs } : { jobs, next }
 }
 
+/** The positions of a page's jobs, and where the next page begins. At `scanLimits.max` a page may be short, or even empty. */
 async function findByTags(source: ListSource, page: JobPage, tags: JobTags) {
   const range = rangeClauses(source.scope, page)
-  // In odd cases this also matches inside another tag's text.
+  // In odd cases this also matches inside another tag's text, so `listByTags` checks the tags again.
   const hasTags = Object.entries(tags).map(
     (pair): Clause => [
       'and locate(?, tags) > 0',
       pair.map((text) => JSON.stringify(text)).join(':'),
     ],
   )
+  /** Reads the matching jobs from the table expression `from`, up to and including `end`. */
   async function find(from: Clause, end?: JobPosition) {
     const upToEnd: readonly Clause[] =
       end === undefined
@@ -130,6 +132,7 @@ async function findByTags(source: ListSource, page: JobPage, tags: JobTags) {
       const join = 'straight_join holdfast_job force index (holdfast_job_seq)'
       return find([`${byDigest} ${join} on seq = job and digest = unhex(?)`, rarest])
     }
+    // Every tag is common. So about `rowsMax` jobs of the status are filtered, of which this is the last.
     const [last] = await query(
       source,
       [`select changed, id from ${byStatus}`],

@@ -44,6 +44,7 @@ export function findPlainWrites(
   if (all.reduce((sum, write) => sum + lengthOf(write), 0) > all.length * plainLengthMax)
     return plain
 
+  // Several writes to one job must keep their order, so none of them may go ahead.
   const writeCounts = new Map<string, number>()
   for (const { id } of all) writeCounts.set(id, (writeCounts.get(id) ?? 0) + 1)
   for (const write of all) if (writeCounts.get(write.id) === 1 && isPlain(write)) plain.add(write)

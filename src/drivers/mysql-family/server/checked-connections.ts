@@ -106,11 +106,15 @@ export function createCheckedConnections(
   const killQuery = createQueryKiller(timers, source.takeExtra)
   const inFlight = trackStatements(timers)
   const probes = new WeakMap<object, Probe>()
+  /** Counts the failures of all connections. Each makes every earlier probe stale. */
   let failures = 0
+  /** Whether a probe has ever succeeded, which shows that the login is right. */
   let hasConnected = false
   /** A pool for a replica never sees a writable server, and keeps its connections. */
   let hasSeenPrimary = false
+  /** `close` was called, so no new statement starts. */
   let isClosed = false
+  /** `close` has stopped waiting for statements, so no kill is sent any more. */
   let isDrained = false
 
   async function probe(connection: Mysql2PoolConnection, withinMs: number): Promise<Probe> {
@@ -137,7 +141,10 @@ export function createCheckedConnections(
     return clock.monotonicMs() - last.atMs < probeEveryMs ? last : undefined
   }
 
-  /** Each attempt closes a connection, so the last one is made on a new connection. */
+  /**
+   * Takes connections until one passes its probe. Each failed attempt closes a connection, so the last one is made on a new
+   * connection.
+   */
   async function checkOut(
     { withinMs, isUrgent = false, kind, needsPrimary = false }: StatementOptions,
     isAbandoned: () => boolean,
@@ -169,26 +176,35 @@ export function createCheckedConnections(
     return new UnavailableError(error.message, { cause })
   }
 
-  /** @param expiry rejects when the node stops. */
-  async function connect(options: StatementOptions, expiry: Promise<never>) {
+  /**
+   * `checkOut` with a timeout. Nothing has been sent if it fails.
+   * @param stopped rejects when the node stops.
+   */
+  async function connect(options: StatementOptions, stopped: Promise<never>) {
     let isAbandoned = false
     const connecting = checkOut(options, () => isAbandoned)
     try {
       return await awaitResponse(
         timers,
         options.withinMs,
-        Promise.race([connecting, expiry]),
+        Promise.race([connecting, stopped]),
         () => {},
       )
     } catch (cause) {
       isAbandoned = true
-      // The timeout is the error that the caller gets.
+      // A connection that arrives late goes back to the pool. A late failure is ignored, since the caller gets `cause`.
       connecting.then(([late]) => late.release(true)).catch(() => {})
       throw toConnectError(cause)
     }
   }
 
-  /** The result of a statement that is being killed, if it finishes first. */
+  /**
+   * Waits for a statement that is being killed, which ends in one of four ways:
+   * - It finishes first. The caller gets its own result or error.
+   * - It is interrupted, and known to be rolled back: `not-applied`.
+   * - It is interrupted, but may have committed: `unknown`.
+   * - The server stays silent. This throws a plain error, which `use` reports as `unknown`.
+   */
   async function resolveOutcome<Value>(
     working: Promise<Value>,
     isRolledBack: Promise<boolean>,
@@ -209,29 +225,35 @@ export function createCheckedConnections(
     })
   }
 
+  /**
+   * Connects, runs `work`, and kills it if it is overdue: that is, if it times out or the node stops. Every path ends by releasing
+   * the connection and calling `untrack`. After a kill that happens in the background, so `close` still waits for it.
+   */
   async function use<Value>(
     options: StatementOptions,
     work: (connection: Mysql2PoolConnection) => Promise<Value>,
   ): Promise<Value> {
     if (isClosed) throw new ClosedError(`the connection to ${product} was closed`)
-    let isExpired = false
+    let isOverdue = false
     let stop = (): void => {}
-    const expiry = new Promise<never>((_, reject) => {
+    const stopped = new Promise<never>((_, reject) => {
       stop = () => reject(new Error('the node has stopped'))
     })
-    const markExpired = (): void => {
-      isExpired = true
+    const markOverdue = (): void => {
+      isOverdue = true
     }
     const untrack = inFlight.add(() => {
-      markExpired()
+      markOverdue()
       stop()
     })
-    const [{ connection, release }, { session, thread }] = await connect(options, expiry).catch(
+
+    const [{ connection, release }, { session, thread }] = await connect(options, stopped).catch(
       (error: unknown) => {
         untrack()
         throw error
       },
     )
+
     let isReusable = true
     let killing: Promise<unknown> | undefined
     const discard = (): void => {
@@ -247,10 +269,10 @@ export function createCheckedConnections(
       return await awaitResponse(
         timers,
         options.withinMs,
-        Promise.race([working, expiry]),
-        markExpired,
+        Promise.race([working, stopped]),
+        markOverdue,
       ).catch((cause: unknown) => {
-        if (!isExpired) throw cause
+        if (!isOverdue) throw cause
         const isRolledBack = wasRolledBack(working, connection, options)
         killing = cancelUntilEnded(
           timers,
@@ -261,6 +283,7 @@ export function createCheckedConnections(
       })
     } catch (cause) {
       const error = toMysqlError(cause, 'sent', product)
+      // The server may be gone or demoted, so the other connections are probed before their next use.
       if (error.outcome === 'unknown' || isMysqlReadOnly(cause)) {
         discard()
         failures += 1
@@ -295,7 +318,10 @@ export function createCheckedConnections(
   }
 }
 
-/** Resolves when the statement ends. A procedure can also be interrupted after its commit. */
+/**
+ * Whether a kill has certainly undone the statement. Resolves when the statement ends. A procedure can also be interrupted after
+ * its commit, so it counts only if its transaction is still open.
+ */
 async function wasRolledBack(
   working: Promise<unknown>,
   connection: Mysql2PoolConnection,

@@ -1,6 +1,10 @@
 /**
  * Stores pages of jobs. Each statement commits by itself and is safe to repeat. A job is stored before the rows that belong to it,
  * because the workers of other namespaces delete rows without a job.
+ *
+ * `writeName` reserves a range of `seq` for the name's jobs, so each job arrives with its final `seq`. Tags, journal entries and
+ * output refer to a job by that number, and a moved job's `output_id` is its `seq` too. A repeated page changes nothing: an
+ * `onDuplicate` such as `seq = seq` skips the row, and the others write the same values again.
  */
 
 import type { JobRow, JobTransferTables, PageRows } from '../../shared/jobs/job-transfer.ts'
@@ -28,6 +32,7 @@ const seqStatement = 'select seq from holdfast_job where scope = ? and id = ?'
 const outputIdStatement =
   'update holdfast_job force index (primary) set output_id = seq where scope = ? and id = ?'
 
+/** The columns that a `JobRow` has under the same name. `writeJobs` computes the others. */
 const copiedColumns = [
   'id',
   'seq',
@@ -80,8 +85,9 @@ const inserts = {
   },
 } satisfies Record<string, Insert>
 
+const rowsMax = 1_000
 /** Statements have one of these numbers of rows, so that the server prepares only a few. */
-const rowCounts = [1_000, 500, 250, 125, 64, 32, 16, 8, 4, 2, 1]
+const rowCounts = [rowsMax, 500, 250, 125, 64, 32, 16, 8, 4, 2, 1]
 
 /** An upper bound that allows for the type and length of each value, and three bytes per UTF-16 code unit. */
 const estimateBytes = (row: Values): number =>
@@ -94,6 +100,18 @@ const estimateBytes = (row: Values): number =>
 const toParameter = (value: Values[number]): MysqlValue =>
   value === undefined ? null : String(typeof value === 'boolean' ? Number(value) : value)
 
+/** How many rows from `from` on go into one statement. A row that alone exceeds `bytesMax` is still sent, for the server to judge. */
+function chunkLength(rows: readonly Values[], from: number, bytesMax: number): number {
+  let fitting = 0
+  let bytes = 0
+  for (const row of rows.slice(from, from + rowsMax)) {
+    bytes += estimateBytes(row)
+    if (bytes > bytesMax) break
+    fitting += 1
+  }
+  return rowCounts.find((count) => count <= fitting) ?? 1
+}
+
 /** `insert … select` would be shorter, but on MariaDB it keeps other namespaces from adding jobs while it runs. */
 async function insertRows(
   connection: MysqlConnection,
@@ -102,22 +120,18 @@ async function insertRows(
 ): Promise<void> {
   const bytesMax = Number((await connection.settings()).max_allowed_packet) - into.length * 2
   for (let from = 0; from < rows.length; ) {
-    let bytes = 0
-    const tooMany = rows.slice(from, from + 1_000).findIndex((values) => {
-      bytes += estimateBytes(values)
-      return bytes > bytesMax
-    })
-    const fitting = tooMany === -1 ? rows.length - from : tooMany
-    const chunk = rows.slice(from, from + (rowCounts.find((count) => count <= fitting) ?? 1))
-    const placeholders = `(${row ?? chunk[0]?.map(() => '?')})`
+    const chunk = rows.slice(from, from + chunkLength(rows, from, bytesMax))
+    const placeholders = `(${row ?? chunk[0]?.map(() => '?').join()})`
+    const allPlaceholders = chunk.map(() => placeholders).join()
     await connection.query(
-      `insert into ${into} values ${chunk.map(() => placeholders)} on duplicate key update ${onDuplicate}`,
+      `insert into ${into} values ${allPlaceholders} on duplicate key update ${onDuplicate}`,
       chunk.flatMap((values) => values.map(toParameter)),
     )
     from += chunk.length
   }
 }
 
+/** The rows by which these jobs are found: by tag, by debounce key and by unique key. */
 function buildIndexRows(digestsOf: TagDigests, scope: string, jobs: readonly JobRow[]) {
   const rows = { tag: [] as Values[], debounce: [] as Values[], unique: [] as Values[] }
   for (const { id, seq, tags, debounce, unique_key: key, created, due, latest } of jobs) {
@@ -141,7 +155,7 @@ export function createJobWriter({
   const insert = (table: keyof typeof inserts, rows: readonly Values[]) =>
     insertRows(connection, inserts[table], rows)
 
-  /** @returns the `seq` of each job of these rows that exists. */
+  /** Stores the page's jobs. @returns their `seq` by id, and that of each earlier job whose parts this page continues. */
   async function writeJobs(scope: string, { jobs, entries, outputs }: PageRows) {
     const withOutput = new Set(outputs.map(({ id }) => id))
     await insert(
@@ -155,6 +169,7 @@ export function createJobWriter({
       ]),
     )
     const seqs = new Map(jobs.map(({ id, seq }) => [String(id), Number(seq)]))
+    // A large job was stored with an earlier page, possibly before any of its output was seen.
     for (const id of new Set([...entries, ...outputs].map((part) => part.id))) {
       if (seqs.has(id)) continue
       const [stored] = await connection.query<{ seq: unknown }>(seqStatement, [scope, id])
@@ -171,6 +186,7 @@ export function createJobWriter({
       await connection.query(nameStatement, [scope, namespace, name, kind, Number(isPaused)])
       if (local.pausedUntilMs)
         await connection.query(extendPauseSql('?'), [scope, local.pausedUntilMs])
+      // Each call deletes a batch of expired jobs, whose ids a moved job may have. It reserves the range once none is left.
       for (;;) {
         const values = [scope, local.sequenceMax + 1]
         const [row] = await connection.sized([scope], (bytes) =>
@@ -182,10 +198,13 @@ export function createJobWriter({
     async writeRows(name, page) {
       const scope = scopeOf(namespace, name)
       const seqs = await writeJobs(scope, page)
+      // The stored counts of ended jobs do not include these.
       await connection.query(invalidateCountStatement, [scope])
       const indexRows = buildIndexRows(digestsOf, scope, page.jobs)
       for (const table of ['tag', 'debounce', 'unique'] as const)
         await insert(table, indexRows[table])
+
+      // The parts of a job that does not exist are skipped.
       const entries = page.entries.filter(({ id }) => seqs.has(id))
       const outputs = page.outputs.filter(({ id }) => seqs.has(id))
       await insert(

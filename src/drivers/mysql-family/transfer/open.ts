@@ -130,6 +130,7 @@ export async function mysqlTransfer(
   { product, migrate }: { readonly product: Product; readonly migrate: boolean },
 ): Promise<Transfer> {
   const { runtime, namespace } = context
+  /** The thread ids of the move's own connections. Behind a proxy they are unknown, and count as those of others. */
   const ownIds = new Set<number | undefined>()
   const connection = createMysqlConnection(pool, {
     runtime,
@@ -176,6 +177,7 @@ export async function mysqlTransfer(
     },
     markValidMs,
     async hasOtherSessions() {
+      // An account that cannot see all sessions must assume that there are others.
       const sessions = await query(SEES_ALL).then(
         () => query(SESSIONS),
         () => undefined,

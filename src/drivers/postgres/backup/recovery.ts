@@ -1,6 +1,9 @@
 /**
  * Archive recovery by Postgres itself: a private server replays the log up to the target and begins a new
  * timeline. It has no TCP port and none of the source's settings, so it archives nothing and subscribes to nothing.
+ *
+ * `recover` works in one folder. `data` in it becomes the data folder, and the private server's configuration files lie beside
+ * that, so they are not part of the result.
  */
 
 import { createWriteStream, existsSync } from 'node:fs'
@@ -40,7 +43,7 @@ export interface RecoveredServer {
 type Owner = Pick<ProgramOptions, 'uid' | 'gid'>
 
 /**
- * Leaves a cleanly shut down data folder at `folder/data`.
+ * Recovers a backup, runs `work` on the recovered server, and leaves a cleanly shut down data folder at `folder/data`.
  * @param isKept whether the folder must be synced to disk, and able to start.
  */
 export async function recover(
@@ -52,6 +55,8 @@ export async function recover(
   const { version = '', superuser = '', database = '' } = facts
   const programs = await findProgramFolder(version)
   const data = join(folder, 'data')
+
+  // 1. Restore the files. The base backup is verified before anything is added to it.
   await unpack(recovery, data)
   await runProgram(join(programs, 'pg_verifybackup'), ['--no-parse-wal', '--quiet', data], {
     signal,
@@ -59,6 +64,9 @@ export async function recover(
   for await (const chunk of recovery.log) await writeWal(join(data, 'pg_wal'), chunk)
   const target = await findRecoveryTarget(programs, data, recovery)
   const sourceSettings = isKept && (await readSourceSettings(programs, data))
+
+  // 2. Configure the private server. Postgres reads the settings of ALTER SYSTEM whatever `config_file` says, so their file is
+  // moved away until the end.
   const autoConf = join(data, 'postgresql.auto.conf')
   const savedAutoConf = join(folder, 'altered.conf')
   if (existsSync(autoConf)) await rename(autoConf, savedAutoConf)
@@ -66,7 +74,8 @@ export async function recover(
   await writeFile(join(folder, 'empty.conf'), '')
   await writeFile(join(folder, 'hba.conf'), 'local all all trust\n')
   const owner = await chownToPostgres(folder)
-  // The path of a socket must be short. Only the owner of its folder can connect.
+
+  // 3. Run it. The path of a socket must be short. Only the owner of its folder can connect, which makes `trust` safe.
   await inScratchFolder('/tmp', async (sockets) => {
     await chown(sockets, owner.uid ?? -1, owner.gid ?? -1)
     const settings = Object.entries({
@@ -76,9 +85,11 @@ export async function recover(
       listen_addresses: '',
       unix_socket_directories: sockets,
       fsync: isKept,
+      // No connection is accepted before the promotion, and limits such as `max_connections` need not match the source's.
       hot_standby: false,
       autovacuum: false,
       max_logical_replication_workers: 0,
+      // The replay needs a slot for each prepared transaction in the log.
       max_prepared_transactions: Math.max(Number(facts.preparedMax), 256),
       restore_command: 'false', // This makes Postgres read from pg_wal.
       ...target,
@@ -86,6 +97,7 @@ export async function recover(
     }).flatMap(([name, value]) => ['-c', `${name}=${value}`])
     signal.throwIfAborted()
     const server = startServer(join(programs, 'postgres'), ['-D', data, ...settings], owner)
+    // `startServer` stops Postgres when this input closes.
     const shutDown = (): void => void server.child.stdin.end()
     signal.addEventListener('abort', shutDown)
     try {
@@ -95,10 +107,13 @@ export async function recover(
     } finally {
       signal.removeEventListener('abort', shutDown)
       shutDown()
+      // A failed shutdown must not replace an earlier error. Without one, it is thrown below.
       await Promise.allSettled([server.ended])
     }
     await server.ended
   })
+
+  // 4. Give the folder the configuration with which its owner will start it.
   const written = sourceSettings ? await writeMissingConfig(data, sourceSettings) : []
   if (written.length > 0) recovery.onConfigMissing?.(written)
   if (!existsSync(savedAutoConf)) return
@@ -123,13 +138,16 @@ async function unpack({ base, signal }: Recovery, data: string): Promise<void> {
     signal,
   })
   const [piped] = await Promise.allSettled([pipeline(base, child.stdin), ended])
+  // If reading the backup failed, that is the cause, and tar only saw its input end. Otherwise tar's own error says most.
   if (piped.status === 'rejected' && isHoldfastError(piped.reason)) throw piped.reason
   await ended
 }
 
+/** Writes one chunk of `wal-reader.ts`: a `WalHeader` as a line of JSON, and then a range of the bytes of that file. */
 async function writeWal(folder: string, chunk: Uint8Array): Promise<void> {
   const lineEnd = chunk.indexOf(10)
   const header: WalHeader = JSON.parse(new TextDecoder().decode(chunk.subarray(0, lineEnd)))
+  // The name becomes a path. Its first eight digits are the timeline.
   if (!/^[0-9A-F]{24}$/.test(header.file)) {
     throw new CorruptDataError(`"${header.file}" is not the name of a WAL file`)
   }
@@ -144,6 +162,7 @@ async function writeWal(folder: string, chunk: Uint8Array): Promise<void> {
     mode: fileMode,
   }
   await pipeline([chunk.subarray(lineEnd + 1)], createWriteStream(path, writeOptions))
+  // Postgres accepts only files of the full size, so the rest is zeros until later chunks fill it.
   if (header.offset === 0) await truncate(path, header.fileBytes)
 }
 
@@ -157,7 +176,7 @@ async function chownToPostgres(folder: string): Promise<Owner> {
   return { uid, gid }
 }
 
-/** If the log ends before the target, Postgres fails. */
+/** Resolves when the recovery has ended. If the log ends before the target, Postgres exits, and this rejects. */
 function waitForPromotion({ child, ended }: Program): Promise<void> {
   return new Promise((resolve, reject) => {
     createInterface({ input: child.stderr }).on('line', (line) => {
@@ -167,6 +186,7 @@ function waitForPromotion({ child, ended }: Program): Promise<void> {
   })
 }
 
+/** Queries go through `psql`, one process for each, and must select a single column. */
 export function createClients(programs: string, options: ProgramOptions): RecoveredServer {
   const createQuery =
     (env: ProgramOptions['env']): QueryColumn =>

@@ -14,6 +14,7 @@ import {
 /** Deadlock or serialization, no resources, a lock or state, cancelled, starting up, read-only, connection refused. */
 const refusals =
   /^(40(?!003)...|53...|55...|57014|57P03|25006|0800[14]|CONNECT_TIMEOUT|ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH)$/
+/** The messages of pg's pool when it has no connection to give. */
 const neverSent =
   /timeout exceeded when trying to connect|due to connection timeout|Cannot use a pool after calling end/
 /** PgBouncer sends these, as 08P01, only to a client without a server connection, so the statement was never forwarded. */
@@ -44,6 +45,10 @@ export const isCancelledRowWait = (error: unknown): boolean =>
   error.message === 'Postgres refused: canceling statement due to user request' &&
   /^while .* tuple/.test(Object(error.cause).where)
 
+/**
+ * Classifies the failure of a statement that may have been sent. The first rule that matches decides, and an error that none
+ * recognizes has an unknown outcome.
+ */
 export function toPostgresError(cause: unknown): HoldfastError {
   if (cause instanceof HoldfastError) return cause
   const { code = '' } = describeError(cause)
@@ -93,6 +98,7 @@ export function toConnectError(cause: unknown): HoldfastError {
 
 /** Turns a missing table into an outage, for a store whose tables existed when it opened. They are missing during a restore. */
 export function mapMissingTable(error: unknown): unknown {
+  // No such table, function or schema.
   const isMissing = /^(42P01|42883|3F000)$/.test(sqlStateOf(error) ?? '')
   if (!isMissing || !(error instanceof HoldfastError)) return error
   return new UnavailableError(

@@ -79,6 +79,7 @@ export function queueAdmin(engine: AdminEngine): QueueAdmin {
   }
 }
 
+/** Fills a page from the state's segments in order. A cursor is the index of a segment, a colon, and the engine's own cursor. */
 async function list(engine: AdminEngine, queue: string, query: MessageQuery): Promise<MessagePage> {
   const { state, limit, fromMs = 0, toMs = timeMsMax, after: cursor = '0:' } = query
   requireOneOf('state', state, Object.keys(segmentsByState))

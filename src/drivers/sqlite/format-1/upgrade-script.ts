@@ -33,6 +33,7 @@ export const unstaged: string = `
 /** The name of the constraint that fails if a process of 0.1 has written since the staging. */
 export const notStopped = 'holdfast_0_1_is_stopped'
 
+/** SQL has no assertion, so each count of unstaged rows is inserted into a table whose constraint accepts only 0. */
 const guard = `
   CREATE TABLE holdfast_upgrade_guard (missing INTEGER CONSTRAINT ${notStopped} CHECK (missing = 0));
   INSERT INTO holdfast_upgrade_guard SELECT count(*) ${unstaged};
@@ -104,6 +105,7 @@ function leases(boot: string, monotonicMs: number): string {
   WHERE l.attempt IS NOT NULL AND l.boot = ${boot} AND l.expires_ms > ${monotonicMs};`
 }
 
+/** Copies the unchanged records, then the converted ones, then their aliases where the key is free, and then the counters. */
 function records(shift: string): string {
   const into = 'INTO holdfast_document (space, key, version, due_ms, expires_ms, value)'
   const scopes = `JOIN holdfast_upgrade_namespace n ON n.namespace = r.namespace
@@ -127,6 +129,8 @@ function records(shift: string): string {
 
 /** A message in flight is delivered again when its lease would have expired; the interrupted attempt counts. */
 function queues(shift: string, boot: string, { wallMs, monotonicMs }: ClockReading): string {
+  // A lane's `kind` is the queue's name, `@` and a version, or else a kind of its own. These and the priority become headers,
+  // unless they are the defaults: version 1 and priority 5.
   const version = 'substr(l.kind, length(q.name) + 2)'
   const isOwnKind = `l.kind = q.name || '@' || CAST(CAST(${version} AS INTEGER) AS TEXT)`
   const headers = `json_patch(coalesce(m.headers, '{}'), json_object(

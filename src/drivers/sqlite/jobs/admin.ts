@@ -1,5 +1,8 @@
 /**
  * `JobAdmin` on SQLite, and the part of maintenance that depends on `keepExpired`.
+ *
+ * An ended job expires at its `due`, and is normally deleted then. `keepExpired` stores a deadline in `holdfast_job_linger`, until
+ * which each expired job of the name is kept for `deletionDelayMs` more. `trim` makes the oldest jobs of a status expire now.
  */
 import { deletionDelayMs, type JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
 import type { EndStatus } from '../../../core/ports/jobs/stored-job.ts'
@@ -18,8 +21,10 @@ export const NO_CLOCK = 'coalesce(?1, ?2, ?3) IS NOT NULL'
 const keepExpiredUntil = (scope: string): string =>
   `coalesce((SELECT expires FROM holdfast_job_linger WHERE scope = ${scope}), 0)`
 
+const deletionDelay = `iif(${keepExpiredUntil('?1')} > ${now}, ${deletionDelayMs}, 0)`
+const deletable = `holdfast_job WHERE scope = ?1 AND state = 'ended' AND due <= ${now} - ${deletionDelay} ORDER BY due`
 export const deleteExpired: string = `
-  DELETE FROM holdfast_job WHERE ${inBatch(`holdfast_job WHERE scope = ?1 AND state = 'ended' AND due <= ${now} - iif(${keepExpiredUntil('?1')} > ${now}, ${deletionDelayMs}, 0) ORDER BY due`, wholeJobBytes)}`
+  DELETE FROM holdfast_job WHERE ${inBatch(deletable, wholeJobBytes)}`
 /** When `deleteExpired` next has work. */
 export const nextDeletion: string = `
   SELECT max(due, min(due + ${deletionDelayMs}, ${keepExpiredUntil('?1')}))
@@ -31,9 +36,11 @@ export const expiredCounts: string = `
 const KEEP_EXPIRED = `INSERT OR REPLACE INTO holdfast_job_linger (scope, expires) VALUES (?1, ${now} + ${2 * deletionDelayMs})`
 
 const BY_STATUS = 'holdfast_job INDEXED BY holdfast_job_listed'
+/** The newest job with the status ?5 that is not among the ?6 to keep. */
 export const newestExcessSql: string = `
   SELECT changed, id FROM ${BY_STATUS} WHERE scope = ?4 AND status = ?5 AND NOT (state = 'ended' AND due <= ${nowForReads})
   ORDER BY changed DESC, id DESC LIMIT 1 OFFSET ?6 + 0`
+/** That job, whose `changed` and id are ?3 and ?4, and the older ones with the status ?2, unless they have expired. */
 const EXCESS = `${BY_STATUS} WHERE scope = ?1 AND status = ?2 AND (changed, id) <= (?3, ?4) AND state = 'ended' AND due > ${now}`
 const EXPIRE = `UPDATE holdfast_job SET due = ${now} WHERE ${inBatch(`${EXCESS} ORDER BY changed, id`)}`
 

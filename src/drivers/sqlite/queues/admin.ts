@@ -1,6 +1,12 @@
 /**
  * `QueueAdmin` on SQLite. A queue is paused while `holdfast_queue_parked` has a row for the empty key, which no message can
  * have.
+ *
+ * A batch cannot pass rows from one statement to the next. So a discard first marks its dead letters with `returns = 1`, as a
+ * redrive does, and the following statements act on the marked ones. No mark outlasts its batch.
+ *
+ * A parked key has one dead letter that failed, its head, and behind it followers that never had an attempt. Discarding the head
+ * by id unparks the key and restores the followers.
  */
 import type { QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
 import type { SqlRow, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
@@ -15,7 +21,8 @@ import { advanceCounter, clockParameters, nowForReads } from '../due-clock.ts'
 import { limitBySize } from './claim.ts'
 import { CHOOSE_IDS, LAST_POSITION, RESTORE, type SqliteInspectionOptions } from './inspection.ts'
 
-// Statements that list begin with the three parameters of the clock, the namespace and the queue.
+// Statements that list begin with the three parameters of the clock, the namespace and the queue. In them `m` is a message, `d` its
+// dead letter, `f` its delivery in flight, and `c` the consumer of that.
 const queueIdByName = '(SELECT id FROM holdfast_queue WHERE namespace = ?4 AND name = ?5)'
 const isConsumerExpired = '(c.boot <> ?3 OR c.alive_until_ms < ?2)'
 const isReady = `EXISTS (SELECT 1 FROM holdfast_queue_ready r
@@ -39,7 +46,7 @@ const select = (table: string, sortKey: string): string => `
   LEFT JOIN holdfast_queue_in_flight f ON f.number = m.number
   LEFT JOIN holdfast_queue_consumer c ON c.id = f.consumer`
 
-/** Further parameters: the cursor's sort key and row id, from, to, limit. */
+/** ?6 and ?7 are the cursor's sort key and row id, ?8 and ?9 the range of time, and ?10 the limit. */
 const selectPage = (table: string, sortKey: string, condition: string): string => `
   ${select(table, sortKey)} WHERE ${condition} AND (${sortKey}, s.number) > (?6, ?7)
     AND m.published_ms BETWEEN ?8 AND ?9 ORDER BY ${sortKey}, s.number LIMIT ?10 + 0`
@@ -68,6 +75,7 @@ const LIST: Readonly<Record<Segment, string>> = {
     'm.class',
     `s.queue = ${queueIdByName} AND ${segmentSql} = 'blocked'`,
   ),
+  // The condition on ?7 is always true. It exists because a statement must mention every parameter.
   dead: `${select('holdfast_queue_dead', 's.position')}
     WHERE s.queue = ${queueIdByName} AND s.position < ?6 AND ?7 >= 0 AND s.died_ms BETWEEN ?8 AND ?9
     ORDER BY s.position DESC LIMIT ?10 + 0`,
@@ -104,6 +112,7 @@ const DELETE_MARKED: readonly string[] = [
   'DELETE FROM holdfast_queue_dead WHERE queue = ?1 AND returns = 1',
 ]
 
+/** Unparks the keys whose letters are all marked. */
 const UNPARK_EMPTY = `
   DELETE FROM holdfast_queue_parked AS p WHERE queue = ?1 AND key IN (${markedKeys})
     AND NOT EXISTS (SELECT 1 FROM ${deadMessages} WHERE d.queue = ?1 AND d.returns = 0 AND m.key = p.key)`
@@ -115,7 +124,7 @@ const UNPARK_HEADLESS = `
     HAVING max(CASE WHEN m.attempts > 0 AND d.returns = 1 THEN d.position ELSE 0 END)
       = max(CASE WHEN m.attempts > 0 THEN d.position ELSE 0 END))`
 
-/** Only a parked key has letters without an attempt. */
+/** Marks the followers of the keys that have just been unparked. Only a key that was parked has letters without an attempt. */
 const CHOOSE_FOLLOWERS = `
   UPDATE holdfast_queue_dead SET returns = 1 WHERE position IN (
     SELECT d.position FROM ${deadMessages} WHERE d.queue = ?1 AND m.attempts = 0 AND m.key IS NOT NULL
