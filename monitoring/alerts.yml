@@ -17,7 +17,7 @@ groups:
           summary: The group {{ $labels.group }} is more than a minute behind.
 
       - alert: HoldfastTopicUnread
-        expr: sum by (job, event) (increase(holdfast_events_total{event=~"groupBehind|entriesMissed"}[2h])) > 0
+        expr: sum by (job, event) (increase(holdfast_events_total{event=~"groupBehind|groupRewound|entriesMissed"}[2h])) > 0
         labels: { severity: warning }
         annotations:
           summary: A consumer group does not read its topic, or has lost messages. Search the log for {{ $labels.event }}.

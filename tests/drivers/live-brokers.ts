@@ -1,7 +1,7 @@
 /**
  * Fixture of the live tests of brokers: a driver beside records in SQLite, which all stores of a test file share.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
@@ -15,6 +15,7 @@ import type { Driver, PortDrivers } from '../../src/core/ports/driver.ts'
 import type { LogStore } from '../../src/core/ports/log-store.ts'
 import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { holdfast } from '../../src/node/index.ts'
+import type { EngineServer } from '../../src/testing/engines/engine-server.ts'
 import { until } from '../../src/testing/engines/until.ts'
 
 export const patience = { timeout: 60_000, interval: 50 }
@@ -128,4 +129,45 @@ export async function expectLargeEntries(logs: LogStore, log: string): Promise<v
   }
   const found = await Promise.all([0, 1].map((partition) => idsAfter(partition, 'oldest')))
   expect(found.flat().sort()).toEqual([...'abcdef'])
+}
+
+/**
+ * The server loses two messages that running groups have handled, and new ones get their offsets.
+ * @param nodes each uses the topic `restored-INDEX`.
+ * @param folder the server's data.
+ */
+export async function expectRewindAfterRestore(
+  nodes: readonly HoldfastNode[],
+  server: EngineServer,
+  folder: string,
+): Promise<void> {
+  const copy = `${folder}-copy`
+  onTestFinished(() => rmSync(copy, { recursive: true, force: true }))
+  const groups = nodes.map((node, index) => {
+    const events = topic<string>(node, `restored-${index}`, { partitions: 1 })
+    const got = new Set<string>()
+    const ledger = events.group('ledger')
+    ledger.consume((text) => void got.add(text), { concurrency: 1 })
+    return { events, ledger, got }
+  })
+  async function sendAndAwait(...texts: string[]): Promise<void> {
+    for (const { events } of groups)
+      for (const id of texts)
+        await until(`${id} is sent`, 90_000, () => events.send(id, { id }).then(() => true))
+    for (const { got, ledger } of groups) {
+      await expect.poll(() => [...got], patience).toEqual(expect.arrayContaining(texts))
+      await expect.poll(() => ledger.stats(), patience).toMatchObject({ waiting: 0 })
+    }
+  }
+  await Promise.all(nodes.map((node) => node.start()))
+  await sendAndAwait('kept')
+  await server.pause()
+  cpSync(folder, copy, { recursive: true })
+  server.resume()
+  await sendAndAwait('lost 1', 'lost 2')
+  await server.kill()
+  rmSync(folder, { recursive: true })
+  cpSync(copy, folder, { recursive: true })
+  await server.restart()
+  await sendAndAwait('new 1', 'new 2', 'new 3')
 }

@@ -89,6 +89,7 @@ export function kafkaLogs(
       return results.map((result) => (typeof result === 'number' ? result : Promise.reject(result)))
     },
     read: (log, requests) => readPages(cluster, ahead, names.topic(log), requests),
+    dropCachedEntries: () => ahead.clear(),
     bounds: (log, partitions) => readBounds(cluster, names.topic(log), partitions),
     async offsetAt(log, partition, timeMs) {
       const at = async (time: number) =>

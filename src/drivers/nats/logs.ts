@@ -14,8 +14,8 @@ import {
   type OffsetLog,
   type OffsetPage,
   type OffsetRequest,
-  requireWithinLog,
 } from '../shared/logs/offset-log.ts'
+import { requireWithinLog } from '../shared/logs/offsets.ts'
 import { type LogIdentity, partitionNumbers } from '../shared/logs/record-groups.ts'
 import type { NatsClient } from './client.ts'
 import { decodeEnvelope, encodeEnvelope, encodePlain } from './envelope.ts'

@@ -15,6 +15,7 @@ import { nats } from '../../../src/drivers/nats/driver.ts'
 import {
   brokerNodes,
   expectLargeEntries,
+  expectRewindAfterRestore,
   expectTopicThrough,
   natsConnection,
   patience,
@@ -229,6 +230,17 @@ engineSuiteWith(describe, { controlled: true })('nats', 'NATS under faults', () 
     await group.redrive('all')
     await expect.poll(() => got, patience).toEqual(['good k', 'bad k'])
     expect(reported).toEqual(expect.arrayContaining(['queuesComposed', 'logsComposed']))
+  })
+
+  test('groups read the messages that replace lost ones, also in an existing work queue', async () => {
+    const server = await started()
+    const connection = await natsConnection(server.url)
+    const { streams } = await jetstreamManager(connection as never)
+    await streams.add({ name: 'ORDERS', subjects: ['orders'], retention: 'workqueue' })
+    const existing = { 'restored-1': { stream: 'ORDERS', subject: 'orders' } }
+    const nodes = [nats(connection), nats(connection, { existing })].map((logs) => nodeOn({ logs }))
+    const [, folder = ''] = /Store Directory: +"(.+)"/.exec(server.log()) ?? []
+    await expectRewindAfterRestore(nodes, server, folder)
   })
 
   test('G-11: the largest entries fit', async () => {

@@ -57,6 +57,9 @@ export const messages: Section = {
   entriesMissed: error(
     '{group}: messages of partition {partition} were removed before the group had read them, at the size limit or by a retention that ignores the group; add consumers, or raise retainMs',
   ),
+  groupRewound: error(
+    '{group}: the broker has lost acknowledged messages of partition {partition}; the group reads it again from offset {offset}, so some messages may be handled twice',
+  ),
   positionLost: warn('{name}: another reader took over from this position; this one stops'),
   positionFlushFailed: warn(
     '{name}: the position could not be stored[: {error}]; more will be reprocessed after a crash',

@@ -71,6 +71,7 @@ const rareEvents = [
   'branchStillPrepared',
   'entriesMissed',
   'groupBehind',
+  'groupRewound',
   'jobLeaseLost',
   'scheduleBlocked',
   'scheduleSkipped',

@@ -10,7 +10,7 @@ import {
   type GroupState,
   groupRecords,
 } from '../../shared/logs/group-records.ts'
-import { offsetOf } from '../../shared/logs/offset-log.ts'
+import { offsetOf } from '../../shared/logs/offsets.ts'
 import {
   type LogIdentity,
   partitionNumbers,

@@ -57,7 +57,14 @@ export function withKafkaGroups(
       requireJoin(join, capabilities, work)
       const coordinator = groupCoordinator(client, target.address, runtime)
       const shared = { context, client, broker, store, expectsOffsets: names.hasNamedGroups(log) }
-      const member = joinKafkaGroup({ ...target, ...shared, coordinator, join, work })
+      const member = joinKafkaGroup({
+        ...target,
+        ...shared,
+        coordinator,
+        join,
+        work,
+        marks: new Map(),
+      })
       members.add(member)
       return {
         joined: member.joined,

@@ -99,18 +99,21 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
     while (!revoked.signal.aborted) {
       const controllers = { revoked: new AbortController(), lost: new AbortController() }
       const signals = { revoked: controllers.revoked.signal, lost: controllers.lost.signal }
+      function end(): void {
+        const reason = new ClosedError('the work on the partition has ended')
+        controllers.revoked.abort(reason)
+        controllers.lost.abort(reason)
+      }
       running.add(controllers)
       try {
-        await plan.work(assignedPartition(plan, progress, signals, commit))
+        await plan.work(assignedPartition(plan, progress, { ...signals, end }, commit))
       } catch {
         // The work reports its own errors. Here it only means that the partition starts again.
       }
       // It rejects only when the partition is revoked, and the loop checks that.
       await sleep(timers, restartDelayMs, { signal: signals.revoked }).catch(() => {})
       running.delete(controllers)
-      const reason = new ClosedError('the work on the partition has ended')
-      controllers.revoked.abort(reason)
-      controllers.lost.abort(reason)
+      end()
     }
   }
 

@@ -4,6 +4,7 @@
  */
 import type { DriverContext } from '../../../core/ports/driver.ts'
 import type { JoinOptions, LogStore } from '../../../core/ports/log-store.ts'
+import type { EntryMark } from '../../shared/logs/log-engine.ts'
 import { findNewestOffsets, type OffsetLog } from '../../shared/logs/offset-log.ts'
 import { partitionNumbers } from '../../shared/logs/record-groups.ts'
 import type { GroupCoordinator } from './coordinator.ts'
@@ -25,6 +26,8 @@ export interface MemberContext {
   /** The group may be that of another service. If it then has no offsets, its name or id is probably wrong. */
   readonly expectsOffsets: boolean
   readonly join: JoinOptions
+  /** By partition, the last entry that this member has read. It outlasts a rebalance, which a broker's crash causes. */
+  readonly marks: Map<number, EntryMark | undefined>
   readonly work: Parameters<LogStore['join']>[3]
 }
 

@@ -2,12 +2,8 @@
  * Reads pages at any offset, and the bounds of partitions.
  */
 
-import {
-  type OffsetBounds,
-  type OffsetPage,
-  type OffsetRequest,
-  requireWithinLog,
-} from '../../shared/logs/offset-log.ts'
+import type { OffsetBounds, OffsetPage, OffsetRequest } from '../../shared/logs/offset-log.ts'
+import { requireWithinLog } from '../../shared/logs/offsets.ts'
 import {
   earliest,
   type FetchLimits,

@@ -16,6 +16,12 @@ export interface Acknowledger {
   stop(): Promise<void>
 }
 
+/** Whether the stream has other messages now under the sequences that were handled. */
+interface StreamChecks {
+  isStreamNew(): Promise<boolean>
+  isIntact(): Promise<boolean>
+}
+
 const pullMax = 256
 /** The periodic check picks up messages that an earlier holder left unacknowledged, which are redelivered after `ack_wait`. */
 const checkEveryMs = 5_000
@@ -25,7 +31,7 @@ export function acknowledger(
   { timers }: Runtime,
   durable: Durable,
   open: () => ReturnType<Destination['open']>,
-  isStreamNew: () => Promise<boolean>,
+  { isStreamNew, isIntact }: StreamChecks,
 ): Acknowledger {
   const outage = client.outages(
     `acknowledging to consumer ${durable.name} of the NATS stream ${durable.stream.name}`,
@@ -54,6 +60,8 @@ export function acknowledger(
     let delivered = info.delivered.stream_seq
     let orphaned = info.ack_floor.stream_seq < handled ? info.num_ack_pending - pulled.size : 0
     while (delivered < handled || orphaned > 0) {
+      // An acknowledgement can delete a message, so none is sent for those that have replaced lost ones.
+      if (!(await isIntact())) return
       const count = Math.min(pullMax, Math.max(0, handled - delivered) + Math.max(0, orphaned))
       const received = await pull(client, timers, {
         source,

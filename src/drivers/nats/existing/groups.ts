@@ -11,15 +11,11 @@ import type { JoinOptions, Partition } from '../../../core/ports/log-store.ts'
 import type { RecordStore } from '../../../core/ports/record-store.ts'
 import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
+import type { GroupPartition } from '../../shared/logs/group-partition.ts'
 import { requireGroup, requireJoin } from '../../shared/logs/log-arguments.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
-import {
-  findNewestOffsets,
-  type OffsetLog,
-  offsetLogStore,
-  offsetOf,
-  positionOf,
-} from '../../shared/logs/offset-log.ts'
+import { findNewestOffsets, type OffsetLog, offsetLogStore } from '../../shared/logs/offset-log.ts'
+import { offsetOf, positionOf } from '../../shared/logs/offsets.ts'
 import { beginsAfter, recordGroups, seenAfter } from '../../shared/logs/record-groups.ts'
 import type { NatsClient } from '../client.ts'
 import { findDurable } from '../durables.ts'
@@ -37,7 +33,6 @@ export interface ExistingLogsOptions {
 
 interface Start {
   readonly after: string
-  readonly isNew: boolean
   readonly seenMs: number | undefined
 }
 
@@ -122,36 +117,33 @@ export function logsWithExisting(
       return info
     }
 
-    async function findStart(part: Partition): Promise<Start> {
+    async function findStart(part: GroupPartition): Promise<Start> {
       const seenMs = (await broker.identity(log)).span?.endMs
       const floor = positionOf(0, ackFloor(await open()))
       const [checkpoint] = (await progress(log, group)).checkpoints
-      if (checkpoint === undefined) await part.commit(floor)
-      return { after: checkpoint ?? floor, isNew: checkpoint === undefined, seenMs }
+      if (checkpoint !== undefined) return { after: checkpoint, seenMs }
+      part.seek(floor)
+      await part.commit(floor)
+      return { after: floor, seenMs }
     }
 
     /**
      * Runs the work on the stream's one partition. Each commit also moves the durable consumer, so that the stream can
      * drop what the group has handled.
      */
-    async function runPartition(part: Partition): Promise<void> {
+    async function runPartition(assigned: Partition): Promise<void> {
+      const part = assigned as GroupPartition
       // A failure releases the partition, which is reassigned after a delay.
-      let { after, isNew, seenMs } = await outage.track(findStart(part))
+      let { after, seenMs } = await outage.track(findStart(part))
       const isStreamNew = async () => beginsAfter({ seenMs }, (await broker.identity(log)).span)
-      const acks = acknowledger(client, runtime, durable, open, isStreamNew)
+      const acks = acknowledger(client, runtime, durable, open, {
+        isStreamNew,
+        isIntact: part.isIntact,
+      })
       acks.advance(offsetOf(after))
       try {
         await work({
           ...part,
-          async read(page) {
-            const signal = page.signal ? anySignal([part.revoked, page.signal]) : part.revoked
-            const read = await store.read(log, 0, after, { ...page, signal })
-            // A new group has missed nothing, even if the stream has dropped its first messages.
-            const missed = read.missed && !isNew
-            if (read.entries.length > 0) isNew = false
-            after = read.next
-            return { ...read, missed }
-          },
           async commit(position) {
             const isOwner = await part.commit(position)
             seenMs = seenAfter({ seenMs }, broker.lastSpan?.(log))

@@ -10,8 +10,8 @@ import {
   type OffsetLog,
   type OffsetPage,
   type OffsetRequest,
-  requireWithinLog,
 } from '../../shared/logs/offset-log.ts'
+import { requireWithinLog } from '../../shared/logs/offsets.ts'
 import type { LogSpan } from '../../shared/logs/record-groups.ts'
 import { decodeWithSubject } from '../envelope.ts'
 import { ifPermitted } from '../errors.ts'

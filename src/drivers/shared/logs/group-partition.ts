@@ -3,24 +3,33 @@
  * while the member holds the partition.
  */
 
-import type { JoinOptions, Partition, Position } from '../../../core/ports/log-store.ts'
+import type { JoinOptions, Partition, Position, ReadPage } from '../../../core/ports/log-store.ts'
 import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
 import type { Timers } from '../../../core/runtime/clock.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import type { HeldPartition } from './held-partitions.ts'
 import { requirePosition, requireReadPage } from './log-arguments.ts'
-import { type LogEngine, oldestPosition, type PartitionClaim } from './log-engine.ts'
+import { type Commit, type LogEngine, oldestPosition, type PartitionStart } from './log-engine.ts'
 import type { ReadPartition } from './log-reader.ts'
 
 export interface GroupPartitions {
   readonly engine: LogEngine
   readonly log: string
+  readonly group: string
   readonly begin: JoinOptions['begin']
   readonly keepUnread: boolean
   readonly read: ReadPartition
   /** @returns `false` if the epoch is stale. */
-  commit(checkpoint: PartitionClaim & { readonly position: Position }): Promise<boolean>
+  commit(checkpoint: Commit): Promise<boolean>
   lose(held: HeldPartition): void
+}
+
+/** What a driver that wraps the work on a partition can do besides. */
+export interface GroupPartition extends Partition {
+  /** Sets the start of a partition that has no checkpoint. Call it before the first read. */
+  seek(position: Position): void
+  /** See `TailGuard.isIntact`. */
+  isIntact(): Promise<boolean>
 }
 
 /** Batches the commits of one tick. A batch has at most one commit for each partition. */
@@ -30,7 +39,7 @@ export function batchCommits(
   log: string,
   group: string,
 ): GroupPartitions['commit'] {
-  return createBatcher<PartitionClaim & { readonly position: Position }, boolean>({
+  return createBatcher<Commit, boolean>({
     defer: timers.defer,
     sizeMax: 1_000,
     inFlightMax: 1,
@@ -55,31 +64,46 @@ async function findStart(partitions: GroupPartitions, held: HeldPartition): Prom
   return position
 }
 
-/** @param position the last committed position, if there is one. */
 export async function openPartition(
   partitions: GroupPartitions,
   held: HeldPartition,
-  position: Position | undefined,
-): Promise<Partition> {
-  const { engine } = partitions
+  { position, mark }: PartitionStart,
+): Promise<GroupPartition> {
+  const { engine, log, group } = partitions
   const { number, epoch, revoked, lost } = held
   let after = position ?? (await findStart(partitions, held))
+  const read = (from: Position, page: ReadPage) => partitions.read(number, from, page)
+  async function rewind(to: Position): Promise<void> {
+    await engine.rewind?.(log, group, { number, epoch, position: to })
+    partitions.lose(held)
+  }
+  const guard = engine.guardTail?.({
+    log,
+    group,
+    partition: number,
+    start: after,
+    mark,
+    read,
+    rewind,
+  })
+  const reader = guard ?? { read }
   /** A reader without a checkpoint starts at what is retained, so it has missed nothing. */
   let isFirst = position === undefined
   return {
     number,
     revoked: revoked.signal,
     lost: lost.signal,
+    seek(start) {
+      after = start
+    },
+    isIntact: async () => guard?.isIntact(after) ?? true,
     async read(page) {
       requireReadPage(page)
       // A new signal for each page would cost more than the page.
       const revokedSignal = revoked.signal
       const signal =
         page.signal === undefined ? revokedSignal : anySignal([revokedSignal, page.signal])
-      const { entries, next, missed, isHeldBack } = await partitions.read(number, after, {
-        ...page,
-        signal,
-      })
+      const { entries, next, missed, isHeldBack } = await reader.read(after, { ...page, signal })
       const result = { entries, next, missed: missed && !isFirst }
       if (entries.length > 0) isFirst = false
       after = next
@@ -87,7 +111,7 @@ export async function openPartition(
     },
     async commit(to) {
       requirePosition('position', to, engine.positionPattern)
-      const isHeld = await partitions.commit({ number, epoch, position: to })
+      const isHeld = await partitions.commit({ number, epoch, position: to, mark: guard?.mark })
       if (!isHeld) partitions.lose(held)
       return isHeld
     },

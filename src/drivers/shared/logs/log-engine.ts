@@ -10,7 +10,9 @@ import type {
   LogShape,
   LogStore,
   Position,
+  StoredEntry,
 } from '../../../core/ports/log-store.ts'
+import type { TailGuard, TailGuardOptions } from './tail-guard.ts'
 
 export interface LogEngine extends LogEntries, LogGroups {
   readonly capabilities: LogCapabilities
@@ -49,6 +51,8 @@ export interface LogEntries {
   at(log: string, partition: number, timeMs: number): Promise<Position>
   /** Reads the clock by which the entries of a partition get their times. Absent where senders set them. */
   nowMs?(log: string, partition: number): Promise<number | undefined>
+  /** For a group's partition. Present where the engine can lose entries and reuse their positions. */
+  guardTail?(options: Omit<TailGuardOptions, 'broker' | 'context'>): TailGuard
   /** Deletes entries beyond the retention limits, or some of them if there are many. Age spares what a holder has not read. */
   sweep(log: string): Promise<void>
   /**
@@ -66,11 +70,9 @@ export interface LogGroups {
    * Each partition appears at most once.
    * @returns `false` for each checkpoint whose epoch is stale.
    */
-  commit(
-    log: string,
-    group: string,
-    checkpoints: readonly (PartitionClaim & { readonly position: Position })[],
-  ): Promise<readonly boolean[]>
+  commit(log: string, group: string, commits: readonly Commit[]): Promise<readonly boolean[]>
+  /** Moves the checkpoint back to `position` if the epoch is current, and ends that epoch. Needed with `guardTail`. */
+  rewind?(log: string, group: string, to: Commit): Promise<void>
   /** Releases the partitions whose epoch is current, ends that epoch, and notifies the members. */
   release(log: string, group: string, claims: readonly PartitionClaim[]): Promise<void>
   /** Removes the member and notifies the others. The member releases its partitions separately. */
@@ -125,6 +127,22 @@ export interface PartitionClaim {
   readonly epoch: number
 }
 
+/** Identifies an entry, even if another one gets its position later. */
+export type EntryMark = Pick<StoredEntry, 'position' | 'appendedAtMs'>
+
+export interface Commit extends PartitionClaim {
+  readonly position: Position
+  /** See `TailGuard`. */
+  readonly mark?: EntryMark | undefined
+}
+
+/** Where the new holder of a partition starts. */
+export interface PartitionStart {
+  /** The group's checkpoint or start position. */
+  readonly position: Position | undefined
+  readonly mark?: EntryMark | undefined
+}
+
 export interface HeartbeatRequest {
   readonly member: string
   readonly ttlMs: number
@@ -142,8 +160,8 @@ export interface HeartbeatResponse {
   readonly share: number
   /** The numbers of the partitions that were renewed. */
   readonly kept: readonly number[]
-  /** Newly assigned partitions, each with the group's checkpoint or start position. */
-  readonly taken: readonly (PartitionClaim & { readonly position: Position | undefined })[]
+  /** Newly assigned partitions. */
+  readonly taken: readonly (PartitionClaim & PartitionStart)[]
 }
 
 export interface LogListener {

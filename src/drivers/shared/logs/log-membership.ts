@@ -9,7 +9,7 @@
 import { ClosedError } from '../../../core/errors/errors.ts'
 import { untilNextPollMs } from '../../../core/options/slow-poll.ts'
 import { leaseDriftMargin } from '../../../core/ports/lease-store.ts'
-import type { JoinOptions, Membership, Partition, Position } from '../../../core/ports/log-store.ts'
+import type { JoinOptions, Membership, Partition } from '../../../core/ports/log-store.ts'
 import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
 import { backoffMs, withJitterMs } from '../../../core/runtime/backoff.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
@@ -17,7 +17,7 @@ import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { batchCommits, openPartition } from './group-partition.ts'
 import { type HeldPartition, heldPartitions, isActive, toClaim } from './held-partitions.ts'
-import type { HeartbeatResponse, LogEngine, PartitionClaim } from './log-engine.ts'
+import type { HeartbeatResponse, LogEngine, PartitionClaim, PartitionStart } from './log-engine.ts'
 import type { LogNotifications } from './log-notifications.ts'
 import type { ReadPartition } from './log-reader.ts'
 
@@ -63,7 +63,7 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
   const { ttlMs, begin, keepUnread = false } = join
   const held = heldPartitions(runtime, log)
   const commit = batchCommits(engine, timers, log, group)
-  const partitions = { engine, log, begin, keepUnread, read, commit, lose: held.lose }
+  const partitions = { engine, log, group, begin, keepUnread, read, commit, lose: held.lose }
   const release = createBatcher<PartitionClaim, void>({
     defer: timers.defer,
     sizeMax: 1_000,
@@ -74,10 +74,10 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
     },
   })
 
-  async function work(part: HeldPartition, position: Position | undefined): Promise<void> {
+  async function work(part: HeldPartition, start: PartitionStart): Promise<void> {
     const { signal } = part.revoked
     try {
-      await options.work(await openPartition(partitions, part, position))
+      await options.work(await openPartition(partitions, part, start))
     } catch {
       // The work reports its own errors. Here a failure only frees the partition.
     }
@@ -100,9 +100,7 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
   }
 
   function accept(response: HeartbeatResponse, untilMs: number): void {
-    for (const { position, ...claim } of response.taken) {
-      held.add(claim, untilMs, (part) => work(part, position))
-    }
+    for (const taken of response.taken) held.add(taken, untilMs, (part) => work(part, taken))
     const reason = new ClosedError(
       'the partition is being reassigned to another member of the group',
     )

@@ -247,7 +247,8 @@ class Assignment<Payload> {
   async #resumeIds(first: StoredEntry): Promise<boolean> {
     const { store, config } = this.#consumer
     const after = this.#position
-    if (after) {
+    // After the broker has lost entries, the group starts again before its earlier position.
+    if (after !== undefined && after < first.position) {
       const readNext = () =>
         store.read(config.log.name, this.#partition.number, after, { limit: 1 })
       const page = await this.#withRetries(readNext)

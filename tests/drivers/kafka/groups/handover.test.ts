@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import type { HoldfastNode } from '../../../../src/core/ports/node.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { handover } from '../../../../src/drivers/kafka/groups/handover.ts'
-import { positionOf } from '../../../../src/drivers/shared/logs/offset-log.ts'
+import { positionOf } from '../../../../src/drivers/shared/logs/offsets.ts'
 import { recordGroups } from '../../../../src/drivers/shared/logs/record-groups.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
