@@ -12,8 +12,12 @@ import {
 /** Connects on first use. Methods throw the library's errors. */
 export interface KafkaClient {
   metadata(topic: string): Promise<TopicMetadata>
-  /** Creates a topic with the cluster's default replication factor. */
-  create(topic: string, partitions: number, configs: TopicConfigs): Promise<void>
+  /** @param replicas may be `defaultReplicas`. */
+  create(topic: string, partitions: number, replicas: number, configs: TopicConfigs): Promise<void>
+  /** How many brokers are running. */
+  countBrokers(topic: string): Promise<number>
+  /** The settings of one broker. */
+  brokerConfigs(topic: string): Promise<TopicConfigs>
   configs(topic: string): Promise<TopicConfigs>
   /** Leaves other settings as they are. */
   configure(topic: string, configs: TopicConfigs): Promise<void>
@@ -94,7 +98,9 @@ export const latest = -1
 export const earliest = -2
 export const readCommitted = 1
 export const allReplicas = -1
+export const defaultReplicas = -1
 export const topicResource = 2
+export const brokerResource = 4
 export const fetchBytesMax: number = 16 * 1024 * 1024
 /** How long a broker may wait for its replicas or the controller. */
 export const brokerTimeoutMs = 8_000
@@ -141,7 +147,7 @@ export const isTimeout = (error: unknown): boolean =>
     /^no answer within|^Request.* timed out/.test(message),
   )
 
-/** Without INVALID_REPLICATION_FACTOR: topics get the cluster's default, so it means that too few brokers are up. */
+/** Without INVALID_REPLICATION_FACTOR: the last attempt takes the cluster's default, so it means that too few brokers are up. */
 const refusals =
   /AUTHORIZATION_FAILED|SASL_AUTHENTICATION|SASLAuthentication|UNSUPPORTED_(SASL|VERSION)|POLICY_VIOLATION|INVALID_(TOPIC|CONFIG)/
 

@@ -5,6 +5,7 @@
 import { CapabilityMissingError, UnavailableError } from '../../core/errors/errors.ts'
 import {
   allReplicas,
+  brokerResource,
   brokerTimeoutMs,
   type FetchedRecord,
   type FetchResult,
@@ -131,10 +132,11 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
       }),
     )
   }
-  async function anyBroker(topic: string): Promise<Broker> {
+  function anyBrokerId(topic: string): Promise<string> {
     seed ??= findLiveBroker(topic)
-    return connectTo(await seed)
+    return seed
   }
+  const anyBroker = async (topic: string): Promise<Broker> => connectTo(await anyBrokerId(topic))
 
   async function describe(name: string): Promise<readonly ConfigEntry[]> {
     const resources = [{ type: topicResource, name }]
@@ -151,11 +153,20 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
         leaders: new Map(partitionMetadata.map((entry) => [entry.partitionId, entry.leader])),
       }
     },
-    async create(topic, numPartitions, configs) {
+    async create(topic, numPartitions, replicationFactor, configs) {
       const topics = [
-        { topic, numPartitions, replicationFactor: -1, configEntries: toConfigEntries(configs) },
+        { topic, numPartitions, replicationFactor, configEntries: toConfigEntries(configs) },
       ]
       await (await anyBroker(topic)).createTopics({ topics, timeout: brokerTimeoutMs })
+    },
+    async countBrokers(topic) {
+      await anyBrokerId(topic)
+      return cluster.getNodeIds().length
+    },
+    async brokerConfigs(topic) {
+      const resources = [{ type: brokerResource, name: await anyBrokerId(topic) }]
+      const described = await (await anyBroker(topic)).describeConfigs({ resources })
+      return toTopicConfigs(described.resources[0].configEntries)
     },
     configs: async (topic) => toTopicConfigs(await describe(topic)),
     async configure(name, configs) {

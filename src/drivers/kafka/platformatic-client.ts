@@ -7,6 +7,7 @@ import { CapabilityMissingError, UnavailableError } from '../../core/errors/erro
 import { unref } from '../../core/runtime/lifecycle/process-hold.ts'
 import {
   allReplicas,
+  brokerResource,
   brokerTimeoutMs,
   type FetchedRecord,
   type FetchResult,
@@ -14,6 +15,7 @@ import {
   type KafkaBroker,
   type KafkaClient,
   readCommitted,
+  type TopicConfigs,
   topicResource,
 } from './client.ts'
 import type {
@@ -161,6 +163,17 @@ export function platformaticClient(source: PlatformaticSource): KafkaClient {
     return { id: info.topicId, leaders }
   }
 
+  async function brokerIds(): Promise<number[]> {
+    const { brokers } = await (await client()).metadata({ topics: [], forceUpdate: true })
+    return [...brokers.keys()]
+  }
+
+  async function describe(resourceType: number, resourceName: string): Promise<TopicConfigs> {
+    const resources = [{ resourceType, resourceName, configurationKeys: null }]
+    const [{ configs }] = await (await client()).describeConfigs({ resources })
+    return Object.fromEntries(configs.map(({ name, value }) => [name, value]))
+  }
+
   return {
     metadata: async (topic) =>
       (await client())
@@ -173,15 +186,13 @@ export function platformaticClient(source: PlatformaticSource): KafkaClient {
           const leaders = new Map(info.partitions.map(({ leader }, index) => [index, leader]))
           return { id: info.id, leaders }
         }, recoverPartialMetadata),
-    async create(topic, partitions, settings) {
+    async create(topic, partitions, replicas, settings) {
       const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
-      await (await client()).createTopics({ topics: [topic], partitions, replicas: -1, configs })
+      await (await client()).createTopics({ topics: [topic], partitions, replicas, configs })
     },
-    async configs(resourceName) {
-      const resources = [{ resourceType: topicResource, resourceName, configurationKeys: null }]
-      const [{ configs }] = await (await client()).describeConfigs({ resources })
-      return Object.fromEntries(configs.map(({ name, value }) => [name, value]))
-    },
+    countBrokers: async () => (await brokerIds()).length,
+    brokerConfigs: async () => describe(brokerResource, String((await brokerIds())[0])),
+    configs: (topic) => describe(topicResource, topic),
     async configure(resourceName, settings) {
       const configs = Object.entries(settings).map(([name, value]) => ({
         name,

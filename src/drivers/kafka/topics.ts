@@ -6,7 +6,7 @@ import type { DriverContext } from '../../core/ports/driver.ts'
 import type { LogShape } from '../../core/ports/log-store.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
 import { logDefaults, requireRetention } from '../shared/logs/log-arguments.ts'
-import { isKafkaError, latest, type TopicConfigs, unknownTopic } from './client.ts'
+import { defaultReplicas, isKafkaError, latest, type TopicConfigs, unknownTopic } from './client.ts'
 import type { KafkaCluster } from './cluster.ts'
 import type { KafkaNames } from './names.ts'
 import { offsetsAt } from './reading/pages.ts'
@@ -22,6 +22,9 @@ const unlimited = { retainMs: 315_576_000_000, lengthMax: 1_000_000_000 }
 /** The brokers learn of a change one after the other. */
 const propagationErrors = /UNKNOWN_TOPIC|LEADER|OFFSET_NOT_AVAILABLE/
 const propagationTimeoutMs = 10_000
+
+/** The cluster has too few brokers, or its operator prescribes another number. */
+const replicasRefused = /INVALID_REPLICATION_FACTOR|POLICY_VIOLATION/
 
 /** Such an election loses acknowledged messages. It is not set at creation, because some services forbid naming it. */
 const uncleanElections = 'unclean.leader.election.enable'
@@ -42,6 +45,22 @@ export function kafkaTopics(
   const compared = new Set<string>()
 
   /**
+   * The replication factors to try, in order. Kafka's default is 1 on a cluster of any size. Three is tried also while two brokers
+   * run, because Kafka counts those that are restarting.
+   */
+  async function replicaChoices(topic: string): Promise<readonly number[]> {
+    const access = { topic, right: 'Describe' }
+    const brokers = await cluster.request(access, (client) => client.countBrokers(topic))
+    if (brokers < 2) return [defaultReplicas]
+    // Few users may read these, and some services hide them. Two replicas could then be fewer than the default.
+    const configs = await cluster
+      .request(access, (client) => client.brokerConfigs(topic))
+      .catch((): TopicConfigs => ({}))
+    const byDefault = Number(configs['default.replication.factor'] ?? 2)
+    return [...[3, 2].filter((replicas) => replicas > byDefault), defaultReplicas]
+  }
+
+  /**
    * Checks first, because a user may be allowed to use a topic but not to create it.
    * @returns Whether the topic is new.
    */
@@ -58,11 +77,17 @@ export function kafkaTopics(
     } catch (missing) {
       if (!isKafkaError(missing, unknownTopic)) throw missing
     }
-    await cluster
-      .request({ topic, right: 'Create' }, (client) => client.create(topic, partitions, configs))
-      .catch((error: unknown) => {
-        if (!isKafkaError(error, /TOPIC_ALREADY_EXISTS/)) throw error
-      })
+    for (const replicas of await replicaChoices(topic)) {
+      try {
+        await cluster.request({ topic, right: 'Create' }, (client) =>
+          client.create(topic, partitions, replicas, configs),
+        )
+        break
+      } catch (error) {
+        if (isKafkaError(error, /TOPIC_ALREADY_EXISTS/)) break
+        if (replicas === defaultReplicas || !isKafkaError(error, replicasRefused)) throw error
+      }
+    }
     return true
   }
 

@@ -1,4 +1,7 @@
 /** Kafka under faults and beside other programs: logins, pauses, transactions, deleted topics, and leaders that die. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { type Admin, CompressionTypes, Partitioners } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { sqlite } from '../../../src/api/drivers/sqlite.ts'
@@ -13,6 +16,7 @@ import { kafka } from '../../../src/drivers/kafka/driver.ts'
 import {
   brokerNodes,
   expectLargeEntries,
+  expectRewindAfterRestore,
   expectTopicThrough,
   kafkaDrivers,
   kafkaJsAt,
@@ -220,14 +224,38 @@ engineSuite('kafka', 'one Kafka', () => {
   })
 })
 
+engineSuite('kafka', 'a Kafka that is restored from a copy', () => {
+  test('groups of both kinds read the messages that replace lost ones', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-kafka-'))
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+    const server = await kafkaServer({ settings: { 'log.dirs': folder } })
+    onTestFinished(() => server.stop())
+    const nodes = drivers.map(([client, driverAt]) => {
+      const groups = client === 'kafkajs' ? 'records' : 'kafka'
+      return nodeOn({ logs: driverAt([server.url], undefined, { groups }) })
+    })
+    // Kafka's own groups lose their latest offsets too, but their members do not know that.
+    await expectRewindAfterRestore(nodes, server, folder)
+  }, 400_000)
+})
+
 engineSuite('kafka', 'three Kafkas', () => {
   let servers: readonly KafkaServer[]
   beforeAll(async () => {
-    servers = await kafkaCluster()
+    servers = await kafkaCluster({ settings: { 'default.replication.factor': 1 } })
   }, 240_000)
   afterAll(() => Promise.all(servers.map((server) => server.stop())))
 
   describe.each(drivers)('over %s', (client, driverAt) => {
+    test("a new topic has three replicas, although Kafka's default is one", async () => {
+      const urls = servers.map(({ url }) => url)
+      const logs = await nodeOn({ logs: driverAt(urls) }).port('logs')
+      await logs.declare(`replicas-${client}`, { partitions: 1 })
+      const admin = await adminAt(urls[0] ?? '')
+      const { topics } = await admin.fetchTopicMetadata({ topics: [`test.replicas-${client}`] })
+      expect(topics[0]?.partitions[0]?.replicas).toHaveLength(3)
+    })
+
     test.each(['kill', 'pause'] as const)(
       'QU-1, KO-1: %s of a leader loses nothing and keeps the order',
       async (fault) => {
