@@ -31,6 +31,7 @@ import type {
 } from '../core/ports/driver.ts'
 import { isRecordPort, type RecordPort, recordPorts } from '../core/ports/record-ports.ts'
 import type { PortMark } from '../core/ports/transfer/move-mark.ts'
+import { lazyModule } from '../core/runtime/lazy-module.ts'
 import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
 import { openOnce } from '../core/runtime/lifecycle/open-once.ts'
 import {
@@ -79,6 +80,8 @@ interface OpenStores extends Partial<Stores> {
   close(): Promise<void>
 }
 
+const loadLibraryCheck = lazyModule(() => import('../drivers/sqlite/second-library.ts'))
+
 /** The port that a driver must offer. */
 const driverPort = (name: NodePort): Port => (isRecordPort(name) ? 'records' : name)
 
@@ -123,6 +126,17 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     return offered.filter((name) => configuredDriver(name) === undefined)
   }
 
+  /** Of the drivers of SQLite, only those that open a file themselves have a location. */
+  async function checkSqliteLibrary(driver: Driver<never>): Promise<void> {
+    const path = driver.name === 'sqlite' ? driver.location?.() : undefined
+    const database = configuredDriver('database')
+    const isUsersOwn = database?.name === 'sqlite' && database.location === undefined
+    if (path === undefined || !isUsersOwn) return
+    const { requireOneLibrary } = await loadLibraryCheck()
+    const opening = open(database).then((stores) => stores.database)
+    await requireOneLibrary(context.runtime, path, opening)
+  }
+
   /** If a driver fails to open, the next call tries again. */
   function open(driver: Driver<never>): Promise<OpenStores> {
     const existing = opened.get(driver)
@@ -135,6 +149,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     }
     const opening = withoutContext(context.runtime.timers, async () => {
       if (options.succeedsDefaultFile) await checkDefaultFile()
+      await checkSqliteLibrary(driver)
       return driver.open(openContext)
     }).catch((error: unknown) => {
       opened.delete(driver)

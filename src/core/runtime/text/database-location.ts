@@ -4,15 +4,29 @@
  *
  * Reading it needs no privilege, takes no lock, and does not depend on a transaction's snapshot.
  */
+import { ConfigurationError } from '../../errors/errors.ts'
 import type { Dialect } from '../migrations/sql-schema.ts'
+
+/** Copies of the SQLite library that differ in this are different copies. Two copies of one build cannot be told apart. */
+export const sqliteBuildSql =
+  "sqlite_source_id() || ' ' || (SELECT length(group_concat(compile_options)) FROM pragma_compile_options)"
+
+/** POSIX locks belong to the process, so only one copy can keep track of them: https://sqlite.org/howtocorrupt.html. */
+export const secondLibraryError = (file: string): ConfigurationError =>
+  new ConfigurationError(
+    `two SQLite libraries in this process use ${file}, which can corrupt it, because they do not see each other's locks; pass your connection or ORM as "database: sqlite(connection)" or "database: ormDatabase(orm)", and give sqlite(path) another file`,
+  )
 
 /**
  * @param table tells the schemas of a Postgres database apart, whatever the `search_path` is.
  * @returns an SQL expression.
  */
 export function locationSql(dialect: Dialect, table?: string): string {
-  if (dialect === 'sqlite')
-    return "(SELECT '-|' || lower(file) || '|' FROM pragma_database_list WHERE name = 'main')"
+  if (dialect === 'sqlite') {
+    // The library takes the place of the server, except on Windows, where several can share a file.
+    const server = `CASE WHEN file LIKE '/%' THEN ${sqliteBuildSql} ELSE '-' END`
+    return `(SELECT ${server} || '|' || lower(file) || '|' FROM pragma_database_list WHERE name = 'main')`
+  }
   if (dialect === 'mysql') {
     const server = "concat_ws(' ', @@hostname, @@port, @@global.server_id, @@datadir)"
     return `convert(concat_ws('|', ${server}, '-', lower(database())) using utf8mb4)`

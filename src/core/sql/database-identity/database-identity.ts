@@ -22,6 +22,7 @@ import type {
 import { settledWithin } from '../../runtime/sleep.ts'
 import {
   locationSql,
+  secondLibraryError,
   sharesWritesSql,
   withoutServer,
 } from '../../runtime/text/database-location.ts'
@@ -258,7 +259,7 @@ export function createDatabaseIdentity(
       // A file stays where it is, and the node's connection to it may have to wait for the end of this transaction.
       if (write.dialect === 'sqlite') {
         if (own === undefined && !isAccepted(write.location)) void readAgain()
-        return decide(tx, write, own !== undefined)
+        return decide(tx, refuseSecondLibrary(write, own), own !== undefined)
       }
       const isKnown = isAccepted(write.location)
       if (isKnown && !mayHaveMoved()) return
@@ -272,6 +273,15 @@ export function createDatabaseIdentity(
 function* undoAndThrow(write: LocatedWrite, refusal: unknown): TransactionPart<void> {
   if (write.undo) yield* write.undo()
   throw refusal
+}
+
+/** A write to the node's own file through another library is refused, although the node would read it. */
+function refuseSecondLibrary(write: LocatedWrite, own: Place | undefined): LocatedWrite {
+  const { dialect, location, undo } = write
+  if (own === undefined || own.location === location) return write
+  if (withoutServer(own.location) !== withoutServer(location)) return write
+  const refusal = () => secondLibraryError('the file of this transaction')
+  return { dialect, location, refusal, ...(undo && { undo }) }
 }
 
 const mysqlAccessDenied = /^1142$/

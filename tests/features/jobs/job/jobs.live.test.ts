@@ -1,5 +1,5 @@
 /** Jobs with real threads, transactions and servers. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DatabaseSync } from '@photostructure/sqlite'
@@ -206,5 +206,62 @@ engineSuite(['postgres', 'redis'], 'beginIn on Postgres', () => {
     await worker.start()
     await expect.poll(() => mail.find('COMMIT')).toMatchObject({ result: new Date(7), priority: 3 })
     expect(await mail.find('ROLLBACK')).toBeUndefined()
+  })
+})
+
+describe("a second SQLite library on the node's file", () => {
+  const refusal = {
+    code: 'configuration',
+    message: expect.stringContaining('two SQLite libraries'),
+  }
+
+  /** Node 20 loads only one library here, so the connection reports another build. */
+  function connect(path, { isSecondLibrary }) {
+    const connection = new DatabaseSync(path, { timeout: 5_000 })
+    onTestFinished(() => connection.close())
+    if (isSecondLibrary) connection.function('sqlite_source_id', () => 'another build')
+    return connection
+  }
+
+  test('fails the start, under any path, and leaves the file as it is', async () => {
+    const path = file()
+    const connection = connect(path, { isSecondLibrary: true })
+    symlinkSync(path, `${path}.link`)
+    const node = nodeWith({ otherwise: sqlite(`${path}.link`), database: sqlite(connection) })
+    job(node, 'mail')
+    await expect(node.start()).rejects.toMatchObject(refusal)
+    expect(
+      connection.prepare("SELECT name FROM sqlite_master WHERE name = 'holdfast_job'").all(),
+    ).toEqual([])
+  })
+
+  test('is refused by beginIn, which leaves no job', async () => {
+    const path = file()
+    const node = nodeWith({ otherwise: sqlite(path) })
+    const mail = job(node, 'mail')
+    mail.consume(() => {})
+    await node.start()
+    const connection = connect(path, { isSecondLibrary: true })
+    connection.exec('BEGIN IMMEDIATE')
+    expect(() => mail.beginIn(connection, 1, { id: 'a' })).toThrow(expect.objectContaining(refusal))
+    connection.exec('COMMIT')
+    expect(await mail.find('a')).toBeUndefined()
+  })
+
+  test.each([
+    ['a second library on another file', true],
+    ['the same library on the same file', false],
+  ])('is not confused with %s', async (_, isSecondLibrary) => {
+    const path = file()
+    const connection = connect(path, { isSecondLibrary })
+    const otherwise = sqlite(isSecondLibrary ? file() : path)
+    const node = nodeWith({ otherwise, database: sqlite(connection) })
+    const mail = job(node, 'mail')
+    mail.consume((input) => input)
+    await node.start()
+    connection.exec('BEGIN IMMEDIATE')
+    mail.beginIn(connection, 1, { id: 'a' })
+    connection.exec('COMMIT')
+    expect(await mail.wait('a')).toMatchObject({ result: 1 })
   })
 })

@@ -124,6 +124,7 @@ test('only a miss needs the database', async ({ mail, node }) => {
 
 test('misses do not pile up behind a database that does not answer', async (fixture) => {
   const { mail, node, pass } = fixture
+  await node.port('jobs') // opening the file asks the database which file it has
   const store = await node.port('database')
   const { run } = store
   let statements = 0
