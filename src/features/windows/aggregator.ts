@@ -14,6 +14,7 @@ import { sleep } from '../../core/runtime/sleep.ts'
 import { stringifyValue } from '../../core/values/json/text.ts'
 import { createIntake, type IntakeStores, type Round } from './intake.ts'
 import { findUnsent, readLogEnds, sendOutputs } from './outputs.ts'
+import { RetentionHold } from './retention-hold.ts'
 import { type Definition, requireSameDefinition, type State, translatePositions } from './state.ts'
 import { claimState } from './storage/segments.ts'
 import { publishWatermark } from './upstream.ts'
@@ -55,16 +56,33 @@ async function openStores({ node, source, logs }: Definition): Promise<IntakeSto
 }
 
 export async function aggregate(definition: Definition, leader: LeaderContext): Promise<void> {
-  const { node, name, source } = definition
-  const { clock, timers, random } = node.runtime
   await requireSameDefinition(definition)
   const stores = await openStores(definition)
+  const hold = new RetentionHold(definition, stores.logs, leader.signal)
+  try {
+    await runLoop(definition, leader, stores, hold)
+  } finally {
+    const left = hold.leave()
+    // A failure is reported at once, but a stop waits for the last positions to reach the group.
+    if (leader.signal.aborted) await left
+  }
+}
+
+async function runLoop(
+  definition: Definition,
+  leader: LeaderContext,
+  stores: IntakeStores,
+  hold: RetentionHold,
+): Promise<void> {
+  const { node, name, source } = definition
+  const { clock, timers, random } = node.runtime
   const { logs, records } = stores
   const store = await claimState(records, name, random.id('aggregation'), definition)
   const { state } = store
   await translatePositions(logs, source.log.name, state)
   const { windows, time } = state
   leader.onRestored(state)
+  hold.advance(state)
   const grid = gridOf(definition.window)
   /** It changes when the watermark passes the end of a possible window. */
   const openFromMs = (): number => firstStartMs(grid, windows.time.closedMs)
@@ -78,6 +96,11 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   /** The value of `openFromMs` in the last commit. */
   let committedMs = openFromMs()
   let published = { atMs: -Infinity, openFromMs: Number.NaN }
+
+  async function save(): Promise<void> {
+    await store.commit()
+    hold.advance(state)
+  }
 
   async function prepareCommit(): Promise<void> {
     state.ends = await leader.watch(readLogEnds(logs, stores.countPartitions, state.outputs))
@@ -95,7 +118,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   async function commit(): Promise<void> {
     await prepareCommit()
     const startMs = clock.monotonicMs()
-    await store.commit()
+    await save()
     report(definition, state, last.totals)
     const atMs = clock.monotonicMs()
     last = { atMs, tookMs: Math.min(atMs - startMs, commitEveryMs), totals: { ...state.totals } }
@@ -114,7 +137,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
 
   // First the outputs that the previous holder has committed and may not have sent.
   state.outputs = await findUnsent(logs, state.ends, state.outputs)
-  if (!(await send())) return store.commit()
+  if (!(await send())) return save()
   await publish()
   const readRound = await createIntake(definition, stores, state)
   for (let emptyRounds = 0; leader.isHeld(); ) {
@@ -129,7 +152,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
     const isDue = length > 0 ? waitedMs >= outputEveryMs : isStale && waitedMs >= commitEveryMs
     if (isDue || length >= outputsMax) {
       await commit()
-      if (!(await send())) return store.commit()
+      if (!(await send())) return save()
       await leader.onProgress()
     }
     await publish()
@@ -145,7 +168,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   if (!leader.signal.aborted) return
   // A stop keeps the work since the last commit. The next holder sends its outputs.
   await prepareCommit()
-  await store.commit()
+  await save()
   report(definition, state, last.totals)
 }
 

@@ -187,7 +187,7 @@ function createTopic<Payload>(
     },
     deleteGroup: (groupName) =>
       calls.run(async () => {
-        checkGroup(node, name, groupName, {})
+        requireText(`name of a group of topic "${name}"`, groupName, 90)
         await deleteGroup(log, groupName)
       }),
     ...lifecycle.running,

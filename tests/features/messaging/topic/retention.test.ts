@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { aggregation, sum, tumbling } from '../../../../src/api/compute.ts'
 import { sleep } from '../../../../src/api/runtime.ts'
 import { topic } from '../../../../src/features/messaging/topic/topic.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
@@ -47,6 +48,35 @@ describe('the retention of a topic', () => {
       },
       { observe: events.observe },
     ),
+  )
+
+  it(
+    'waits for an aggregation that is down, until it has counted the events or its group is deleted',
+    withNode(async ({ node, another }) => {
+      async function runAggregation() {
+        const worker = another()
+        aggregation(worker, 'revenue', {
+          from: topic(worker, 'payments'),
+          at: () => 0,
+          value: () => 1,
+          summary: sum(),
+          window: tumbling({ sizeMs: 365 * dayMs }),
+          lateMaxMs: 0,
+        })
+        await worker.start()
+        await sleep(node.runtime.timers, 1_000)
+        await worker.stop()
+      }
+      await runAggregation()
+      await sendAfter(node, another, [0, 8 * dayMs])
+      expect(await runGroup(another(), 'first', { keepUnread: false })).toEqual([0, 1])
+      await runAggregation()
+      await sendAfter(node, another, [0])
+      expect(await runGroup(another(), 'second', { keepUnread: false })).toEqual([0, 1])
+      await topic(node, 'payments').deleteGroup('aggregation/revenue')
+      await sendAfter(node, another, [8 * dayMs])
+      expect(await runGroup(another(), 'third')).toEqual([0])
+    }),
   )
 
   it(
