@@ -10,9 +10,8 @@ import type {
   LogShape,
   LogStore,
   Position,
-  StoredEntry,
 } from '../../../core/ports/log-store.ts'
-import type { TailGuard, TailGuardOptions } from './tail-guard.ts'
+import type { EntryMark, TailGuard, TailGuardOptions } from './tail-guard.ts'
 
 export interface LogEngine extends LogEntries, LogGroups {
   readonly capabilities: LogCapabilities
@@ -126,9 +125,6 @@ export interface PartitionClaim {
   readonly number: number
   readonly epoch: number
 }
-
-/** Identifies an entry, even if another one gets its position later. */
-export type EntryMark = Pick<StoredEntry, 'position' | 'appendedAtMs'>
 
 export interface Commit extends PartitionClaim {
   readonly position: Position

@@ -7,12 +7,26 @@
  */
 import type { DriverContext } from '../../../core/ports/driver.ts'
 import type { LogPage, Position, ReadPage, StoredEntry } from '../../../core/ports/log-store.ts'
-import type { EntryMark } from './log-engine.ts'
-import type { OffsetLog } from './offset-log.ts'
 import { isAheadOfLog, offsetOf, positionOf } from './offsets.ts'
 
+/** Identifies an entry, even if another one gets its position later. */
+export type EntryMark = Pick<StoredEntry, 'position' | 'appendedAtMs'>
+
+/** The part of `OffsetLog` that the guard uses. */
+interface Broker {
+  bounds(
+    log: string,
+    partitions: readonly number[],
+  ): Promise<readonly { first: number; end: number }[]>
+  offsetAt(log: string, partition: number, timeMs: number): Promise<number>
+  isExisting?(log: string): boolean
+  /** Absent where senders can set the times of entries. */
+  readonly nowMs?: unknown
+  dropCachedEntries?(): void
+}
+
 export interface TailGuardOptions {
-  readonly broker: OffsetLog
+  readonly broker: Broker
   readonly context: Pick<DriverContext, 'runtime' | 'observer'>
   readonly log: string
   readonly group: string
