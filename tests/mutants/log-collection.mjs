@@ -11,14 +11,14 @@ const mutant = (id, file, from, to, breaks) => ({
 export const logCollection = [
   mutant(
     'log-checkpoint-before-store',
-    'collector.ts',
+    'collection-round.ts',
     'await save(session, tail, batch.before)',
     'await save(session, tail, batch.after)',
     'lines are lost when the collector dies between checkpoint and store',
   ),
   mutant(
     'log-batch-without-intent',
-    'collector.ts',
+    'collection-round.ts',
     'await save(session, tail, batch.before)',
     '',
     'a batch that is read again is stored twice',

@@ -21,7 +21,7 @@ import { settledWithin } from '../../core/runtime/sleep.ts'
 import { loadTimeZone, type TimeZone } from '../../core/runtime/text/time-zone.ts'
 import { dayMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
 import { chunkStore, waitForStore } from './chunk-store.ts'
-import { createCollector, type LogStats } from './collector.ts'
+import { Collector, type LogStats } from './collector.ts'
 import { type LogSource, parseSources, refuse } from './files/sources.ts'
 import { findCommand } from './find-command.ts'
 import { parseLine } from './line-parser.ts'
@@ -202,13 +202,13 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const store = chunkStore(node, name, machine)
   const exporter = otlp && otlpExporter(node, { ...otlp, name, machine }, signal)
   const send = exporter?.send ?? store.write
-  const collector = createCollector(node, {
+  const collector = new Collector(node, {
     ...definition,
     signal,
     send,
     pauseMs: exporter?.pauseMs,
   })
-  const { stats } = collector
+  const stats = (): LogStats => collector.stats()
   let running: Promise<void> | undefined
 
   function buildQuery(text: string, filter: LogFilter = {}): LineQuery {
@@ -256,7 +256,9 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
       const { timeoutMs = minuteMs } = options
       requireInteger('timeoutMs', timeoutMs, 1, dayMs)
       const stored = start().then(() => flushIfRunning(options.final === true))
-      await waitForStore(node.runtime, name, { ...options, timeoutMs }, stored, collector.failure)
+      await waitForStore(node.runtime, name, { ...options, timeoutMs }, stored, () =>
+        collector.failure(),
+      )
       signal.throwIfAborted()
     },
     stats,

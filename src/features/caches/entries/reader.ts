@@ -6,6 +6,11 @@
  * pending, or the cache is behind the table that it follows. It then loads from the source, and does not store the
  * value in the shared tier. The tags of a value are known only after it has been read, so this is checked after each
  * step.
+ *
+ * Races with invalidations are decided by `tick`, a counter that orders the events of this process. A read takes a tick
+ * before its request, and the near tier refuses the value if the key was invalidated after that tick.
+ *
+ * An entry's deadlines are amounts of remaining TTL (`entry.ts`), so a smaller `leftMs` means an older entry.
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { ClosedError, outcomeOf } from '../../../core/errors/errors.ts'
@@ -51,6 +56,16 @@ interface ReaderParts<Value> {
 
 type Finder = Pick<Loader, 'find' | 'bypass'>
 
+interface SharedHit {
+  readonly text: string
+  /** The remaining TTL. */
+  readonly leftMs: number
+  readonly hasOthers: VersionAnswer['hasOthers']
+  /** The `tick` before the request, and its monotonic time. */
+  readonly requestedAt: number
+  readonly requestedMs: number
+}
+
 /** The age of a value is sampled once in this many shared hits. */
 const ageSampling = 64
 /** While a cache is behind, as in an outage of its engine, its near tier keeps a load this long to protect the source. */
@@ -74,6 +89,10 @@ export function createReader<Value>(
     !(error instanceof ClosedError) &&
     outcomeOf(error) !== 'invalid'
 
+  /** Whether a value that was requested at the tick `since` may be stale, by its key or by one of its tags. */
+  const isInvalidated = (storedKey: string, text: string, since: number): boolean =>
+    pending.hasKey(storedKey) || pending.hasTagOf(text, since)
+
   function countHit(storedKey: string, { staleMs, retainMs }: Entry<Value>, leftMs: number): void {
     const counts = counters.forRead(storedKey)
     if ((counts.sharedHits + counts.staleHits) % ageSampling === 0) {
@@ -83,7 +102,26 @@ export function createReader<Value>(
     else counts.staleHits += 1
   }
 
-  /** @param batched the answer of the shared tier, if `readPage` has requested it in this tick and checked its tags. */
+  /** Counts a hit of the shared tier, starts a refresh if one is due, and copies the entry to the near tier. */
+  function serveHit(
+    key: string,
+    storedKey: string,
+    entry: Entry<Value>,
+    { text, leftMs, hasOthers, requestedAt, requestedMs }: SharedHit,
+    load: Load<unknown> | undefined,
+  ): Value {
+    const { value, refreshMs } = entry
+    countHit(storedKey, entry, leftMs)
+    if (leftMs <= refreshMs) loads?.refresh(key, storedKey, refreshMs, hasOthers, load)
+    // The near copy ends when the refresh is due, so that the next read comes here and starts it.
+    near?.set(storedKey, value, text, requestedMs + leftMs - refreshMs, requestedAt, requestedMs)
+    return value
+  }
+
+  /**
+   * Reads one key from the shared tier, and after a miss or a failure of that tier from the loader.
+   * @param batched the answer of the shared tier, if `readPage` has requested it in this tick and checked its tags.
+   */
   async function read(
     key: string,
     storedKey: string,
@@ -94,52 +132,45 @@ export function createReader<Value>(
   ): Promise<Value | undefined> {
     const requestedAt = tick()
     const requestedMs = runtime.clock.monotonicMs()
-    const end = batched ? undefined : calls.begin()
+    // A stop waits for this call. That of a page is tracked by `readPage`.
+    const endCall = batched ? undefined : calls.begin()
     let isDecoding = false
     let isBypassed = pending.hasKey(storedKey)
     try {
       let response = select(await (batched ?? untilAborted(shared.read(storedKey), signal)))
       if (!batched && hasTags(response.value))
         response = (await untilAborted(tags.filter([response]), signal))[0] as CacheAnswer
-      isBypassed ||= pending.hasTagOf(response.value, requestedAt)
-      if (response.value !== undefined && !isBypassed) {
+      const { value: text, hasOthers } = response
+      isBypassed ||= pending.hasTagOf(text, requestedAt)
+      if (text !== undefined && !isBypassed) {
         isDecoding = true
-        const decoded = entries.decode(response.value)
+        // Most values decode synchronously, and an `await` would slow every hit.
+        const decoded = entries.decode(text)
         const entry = decoded instanceof Promise ? await decoded : decoded
         const leftMs = Math.min(response.leftMs, entry.retainMs)
-        if (leftMs >= entry.expiredMs) {
-          countHit(storedKey, entry, leftMs)
-          if (leftMs <= entry.refreshMs)
-            loads?.refresh(key, storedKey, entry.refreshMs, response.hasOthers, load)
-          near?.set(
-            storedKey,
-            entry.value,
-            response.value,
-            requestedMs + leftMs - entry.refreshMs,
-            requestedAt,
-            requestedMs,
-          )
-          return entry.value
-        }
+        const hit = { text, leftMs, hasOthers, requestedAt, requestedMs }
+        if (leftMs >= entry.expiredMs) return serveHit(key, storedKey, entry, hit, load)
       }
     } catch (error) {
-      // The loader meets the same failure, and decides whether it can bypass the store.
-      if (!loads && isDecoding)
-        observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
-      else if (!loads && (signal?.aborted || !isMiss(error))) throw error
+      // A loader meets the same failure, and decides whether it can bypass the store. Without one, it is decided here.
+      if (!loads) {
+        if (isDecoding) observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
+        else if (signal?.aborted || !isMiss(error)) throw error
+      }
       // Readers time out one after another, and an earlier one may have loaded the key.
       const loaded = isBypassed || signal?.aborted ? undefined : near?.get(storedKey)
       if (loaded) return loaded
     } finally {
-      end?.()
+      endCall?.()
     }
+
     counters.forRead(storedKey).misses += 1
     if (!finder) return undefined
     const found = isBypassed
       ? undefined
       : await finder.find(key, storedKey, requestedAt, signal, load)
     // An invalidation may have begun during the load.
-    if (!found || pending.hasKey(storedKey) || pending.hasTagOf(found.text, requestedAt)) {
+    if (!found || isInvalidated(storedKey, found.text, requestedAt)) {
       const { text } = await finder.bypass(key, storedKey, requestedAt, signal, load)
       return (await entries.decode(text)).value
     }
@@ -151,12 +182,15 @@ export function createReader<Value>(
 
   /** Without `loadAll`, loads `concurrency` keys at a time, so that the later keys of a long list do not time out while they wait. */
   function findInTurns(loader: Loader, signal: AbortSignal | undefined): Finder {
+    // The loads are dealt in turn to a fixed number of chains, and each chain runs one at a time.
+    const chainCount = loadAll ? readsMax : concurrency
     const chains: Promise<LoadResult>[] = []
-    let count = 0
+    let nextChain = 0
     const inTurn =
       (find: Loader['find']): Loader['find'] =>
       (...request) => {
-        const index = count++ % (loadAll ? readsMax : concurrency)
+        const index = nextChain
+        nextChain = (nextChain + 1) % chainCount
         const begin = () =>
           signal?.aborted ? Promise.reject(abortedWaitError(signal)) : find(...request)
         chains[index] = chains[index]?.then(begin) ?? begin()
@@ -179,7 +213,7 @@ export function createReader<Value>(
         const found = await finder.bypass(key, storedKey, since, signal, load)
         const { text, endsMs, currentAt, currentAtMs = 0 } = found
         const { value, refreshMs } = await entries.decode(text)
-        if (pending.hasKey(storedKey) || pending.hasTagOf(text, since)) return value
+        if (isInvalidated(storedKey, text, since)) return value
         const untilMs = Math.min(endsMs - refreshMs, currentAtMs + bypassedMs)
         recent?.set(storedKey, value, text, untilMs, currentAt, currentAtMs, 'bypassed')
         return value
@@ -187,6 +221,7 @@ export function createReader<Value>(
     )
   }
 
+  /** Reads at most `readsMax` keys, with one request to the shared tier for all that the near tier lacks. */
   const readPage: Reader<Value>['readAll'] = (keys, signal) => {
     if (followers.mustReadSource()) return readSource(keys, signal)
     const hits = keys.map(([, storedKey]) => near?.get(storedKey))
@@ -197,6 +232,7 @@ export function createReader<Value>(
     )
     const finder = loads && findInTurns(loads, signal)
     const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
+    // `answers` has only the missing keys, in their order, so this advances only for those.
     let next = 0
     const values = keys.map(
       ([key, storedKey, load], index) =>

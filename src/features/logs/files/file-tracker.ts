@@ -11,6 +11,9 @@
  *
  * The order matters, because a rotated copy that reached step 3 too early would be collected a second time. Files also
  * move while they are examined. Any sign of that sets `hasMoved`, and the scan starts again.
+ *
+ * After a scan, each file holds at most one stream, and each stream has at most one `file`. `tails.ts` names the states
+ * of a stream, and `file-patterns.ts` the roles of a file.
  */
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { FileCheckpoint } from '../checkpoints.ts'
@@ -49,8 +52,10 @@ interface Unclaimed extends Candidate {
   isReported?: boolean
 }
 
+/** The tracker's state. `hasMoved` is reset for each attempt at a scan, and the other two flags when a scan completes. */
 interface Tracking {
   readonly runtime: Runtime
+  readonly patterns: FilePatterns
   readonly files: OpenFiles
   readonly reports: TrackerReports
   readonly tails: Set<Tail>
@@ -63,6 +68,7 @@ interface Tracking {
   readonly resumedMs: number
   /** By the id of the file. */
   unclaimed: Map<string, Unclaimed>
+  /** The number of the newest stream. */
   lastNumber: number
   /** A stream has lost its file, and the siblings have not been searched since. */
   isSearching: boolean
@@ -82,13 +88,19 @@ const fileTimeLagMs = 50
 const attemptsMax = 6
 const strayNamesMax = 20
 
+/** The stream has no file, and no search for a successor has failed yet. */
+const isLost = ({ file, isMissing }: Tail): boolean => file === undefined && !isMissing
+
 /** Makes `file` the file of the stream, and extends what is known of the stream by what the file shows. */
 function assign(tail: Tail, file: FoundFile, beginning: Beginning = tail.beginning): void {
-  Object.assign(tail, { file, fileId: file.id, isMissing: false })
+  tail.file = file
+  tail.fileId = file.id
+  tail.isMissing = false
   if (continues(beginning, tail.beginning))
     tail.beginning = { fingerprint: beginning.fingerprint, outline: beginning.outline }
   if (tail.isCompressed) return
   tail.sizeBytes = Math.max(tail.sizeBytes, file.sizeBytes)
+  // A program can append to a followed file at any time, so its end is not final.
   if (file.role === 'followed' && file.sizeBytes >= tail.checkpoint.position) tail.isDrained = false
 }
 
@@ -97,6 +109,7 @@ function assign(tail: Tail, file: FoundFile, beginning: Beginning = tail.beginni
  * @returns `false` if the inode holds something else by now, or only a comparison with all streams can tell.
  */
 async function keepsStream({ files }: Tracking, tail: Tail, file: FoundFile): Promise<boolean> {
+  // The file has not changed since it was last verified.
   if (file.revision === (tail.file?.revision ?? tail.finished)) {
     assign(tail, file)
     return true
@@ -106,9 +119,12 @@ async function keepsStream({ files }: Tracking, tail: Tail, file: FoundFile): Pr
   // The inode of a deleted file is soon given to another.
   if (!isOpen && !isInPlace && proofOf(tail.beginning) !== 'time') return false
   const verify = async (reader: FileReader) => (await verifyStream(tail, reader)) ?? false
-  const beginning = await (isOpen || tail.reader === undefined
-    ? files.withReader(tail, file, verify)
-    : files.peek(file, verify))
+  // The tail's reader cannot be used while it still has a deleted original open.
+  const readsOtherFile = tail.reader !== undefined && !isOpen
+  // `false` if the content differs, and `undefined` if the file cannot be read.
+  const beginning = readsOtherFile
+    ? await files.peek(file, verify)
+    : await files.withReader(tail, file, verify)
   if (beginning === false) {
     if (tail.reader?.id === file.id) await files.release(tail)
     // An open inode cannot have been reused, so the file was truncated.
@@ -116,7 +132,8 @@ async function keepsStream({ files }: Tracking, tail: Tail, file: FoundFile): Pr
     tail.finished = undefined
     return false
   }
-  if (file.sizeBytes > (tail.copyBytes ?? file.sizeBytes)) {
+  const isGrowingCopy = tail.copyBytes !== undefined && file.sizeBytes > tail.copyBytes
+  if (isGrowingCopy) {
     // A followed file that grows is not a copy any more, but a log of its own.
     if (file.role === 'followed') tail.name = file.name
     tail.copyBytes = undefined
@@ -128,7 +145,10 @@ async function keepsStream({ files }: Tracking, tail: Tail, file: FoundFile): Pr
   return true
 }
 
-/** @returns the files that hold no stream. */
+/**
+ * Step 1 of a scan. If two streams name one inode, the newer one is asked first.
+ * @returns the files that hold no stream.
+ */
 async function claimByInode(tracking: Tracking, found: readonly FoundFile[]): Promise<FoundFile[]> {
   // Links give a file several paths; it is read once.
   const byId = new Map(found.map((file) => [file.id, file]))
@@ -138,8 +158,9 @@ async function claimByInode(tracking: Tracking, found: readonly FoundFile[]): Pr
     const mayKeep = file !== undefined && (file.role !== 'sibling' || !tracking.foreign.has(tail))
     if (mayKeep && (await keepsStream(tracking, tail, file))) byId.delete(file.id)
     else tail.file = undefined
-    tracking.isSearching ||= tail.file === undefined && !tail.isMissing
-    tracking.hasRotated ||= before?.role === 'followed' && before.path !== tail.file?.path
+    if (isLost(tail)) tracking.isSearching = true
+    const hasLeftFollowedPath = before?.role === 'followed' && before.path !== tail.file?.path
+    if (hasLeftFollowedPath) tracking.hasRotated = true
   }
   return [...byId.values()]
 }
@@ -148,15 +169,17 @@ async function claimByInode(tracking: Tracking, found: readonly FoundFile[]): Pr
 async function examine(tracking: Tracking, file: FoundFile): Promise<Unclaimed | undefined> {
   const known = tracking.unclaimed.get(file.id)
   if (known?.file.revision === file.revision) {
+    // A rename can change the role of a file, so it needs a new decision.
     return known.file.path === file.path ? known : { ...known, file, isSettled: false }
   }
-  tracking.hasRotated ||= file.role === 'followed'
+  if (file.role === 'followed') tracking.hasRotated = true
   const seenAtMs = tracking.runtime.clock.monotonicMs()
   const empty: Content = { fingerprint: '', outline: '', end: undefined, container: undefined }
   if (file.sizeBytes === 0) return { file, seenAtMs, content: empty, isCompressed: false }
   return tracking.files.peek(file, async (reader) => {
     const content = await readContent(reader, file.sizeBytes)
-    tracking.hasMoved ||= content === undefined
+    // The file has become shorter since it was listed.
+    if (content === undefined) tracking.hasMoved = true
     return content && { file, seenAtMs, content, isCompressed: reader.isCompressed }
   })
 }
@@ -179,27 +202,28 @@ async function byOriginality(files: OpenFiles, candidates: Unclaimed[]): Promise
 }
 
 /** Moves a stream to the file that continues it. */
-async function takeOver(
-  { files, foreign }: Tracking,
-  candidate: Unclaimed,
-  match: Match,
-): Promise<void> {
-  if (candidate.file.role === 'sibling' && foreign.has(match.tail)) return
+async function takeOver(tracking: Tracking, candidate: Unclaimed, match: Match): Promise<void> {
   const { file, content, isCompressed } = candidate
-  const { tail, sizeBytes } = match
-  const isWritten = mayBeLive(candidate)
-  if (isWritten && tail.file?.role === 'followed') tail.name = file.name
-  // A deleted file stays open for what its writer still adds, unless the writer has moved on to this one.
-  if (tail.file !== undefined || tail.reader?.isCompressed || (isWritten && match.isLonger))
-    await files.release(tail)
-  const copyBytes = file.id === tail.fileId && !isCompressed ? undefined : sizeBytes
-  Object.assign(tail, { isCompressed, copyBytes, finished: undefined })
-  tail.isDrained &&= !match.isLonger
+  const { tail, sizeBytes, isLonger } = match
+  // The stream's present file is left without a stream, and only another attempt at the scan can decide about it.
+  const hasFile = tail.file !== undefined
+  if (hasFile) tracking.hasMoved = true
+  if (file.role === 'sibling' && tracking.foreign.has(tail)) return
+  const mayBeWritten = mayBeLive(candidate)
+  if (mayBeWritten && tail.file?.role === 'followed') tail.name = file.name
+  // A deleted plain file stays open for what its writer still adds, unless the writer has moved on to this one.
+  const hasWriterMoved = mayBeWritten && isLonger
+  if (hasFile || tail.reader?.isCompressed || hasWriterMoved) await tracking.files.release(tail)
+  const isOriginal = file.id === tail.fileId && !isCompressed
+  tail.copyBytes = isOriginal ? undefined : sizeBytes
+  tail.isCompressed = isCompressed
+  tail.finished = undefined
+  if (isLonger) tail.isDrained = false
   tail.sizeBytes = Math.max(tail.sizeBytes, sizeBytes)
   assign(tail, file, content)
 }
 
-/** Gives each stream that has lost its file the best file that continues it. */
+/** Step 2 of a scan. Gives each stream that has lost its file a file that continues it, and takes that from `candidates`. */
 async function claimSuccessors(tracking: Tracking, candidates: Set<Unclaimed>): Promise<void> {
   const lost = [...tracking.tails].filter(({ file }) => file === undefined)
   const ids = new Set(lost.map(({ fileId }) => fileId))
@@ -213,7 +237,6 @@ async function claimSuccessors(tracking: Tracking, candidates: Set<Unclaimed>): 
   for (const candidate of [...candidates].sort((a, b) => turnOf(a) - turnOf(b))) {
     const match = await bestMatch(tracking.files, candidate, tracking.tails)
     if (match === undecided || match?.kind !== 'successor') continue
-    tracking.hasMoved ||= match.tail.file !== undefined
     await takeOver(tracking, candidate, match)
     candidates.delete(candidate)
     tracking.unclaimed.delete(candidate.file.id)
@@ -238,7 +261,11 @@ function reportSkipped({ reports }: Tracking, candidate: Unclaimed, reason: stri
   candidate.isReported = true
 }
 
-/** Decides about the files that no stream needed. @returns the siblings whose content no stream has. */
+/**
+ * Step 3 of a scan. Each remaining file is ignored as a copy, continues a stream, or begins one. A file that may be
+ * either a copy or a new log is left unsettled for `copyGraceMs`.
+ * @returns the strays: siblings whose content no stream has.
+ */
 async function claimRest(
   tracking: Tracking,
   candidates: Iterable<Unclaimed>,
@@ -268,15 +295,16 @@ async function claimRest(
     if (isDoubtful && mayWait) continue
     candidate.isSettled = true
     const predatesCheckpoints = (file.modifiedMs ?? resumedMs) < resumedMs - fileTimeLagMaxMs
+    // An earlier collector has seen such a file, so its lines would be collected twice.
+    const isOldArchive = file.role === 'archived' && predatesCheckpoints
     if (match?.kind === 'copy') {
       const reason = `it has only what ${match.tail.name} begins with, and is read when it differs`
       if (isDoubtful) reportSkipped(tracking, candidate, reason)
     } else if (match?.kind === 'successor') {
-      tracking.hasMoved ||= match.tail.file !== undefined
       await takeOver(tracking, candidate, match)
     } else if (file.role === 'sibling') {
       strays.push(candidate)
-    } else if (file.role !== 'archived' || !predatesCheckpoints) {
+    } else if (!isOldArchive) {
       fresh.push(await beginStream(tracking, candidate))
     }
   }
@@ -306,6 +334,7 @@ function numberStreams(tracking: Tracking, fresh: Tail[]): void {
 function reportStrays(tracking: Tracking, strays: readonly Unclaimed[]): void {
   const { previous, resumedMs, tails } = tracking
   const firstLine = ({ fingerprint }: Beginning) => fingerprint.split('\n', 1)[0]
+  /** Whether the file was written since the last scan, or in the first scan since the newest checkpoint. */
   function isNew({ file, content }: Unclaimed): boolean {
     const modifiedMs = file.modifiedMs ?? 0
     if (previous === undefined) return resumedMs > 0 && modifiedMs >= resumedMs - fileTimeLagMs
@@ -335,12 +364,66 @@ async function examineAll(tracking: Tracking, unknown: readonly FoundFile[]) {
   tracking.unclaimed = examined
   const candidates = [...examined.values()].filter((candidate) => {
     const { file, content, isSettled } = candidate
-    if (content.container === undefined || file.role === 'sibling')
-      return content.fingerprint !== '' && (!isSettled || tracking.isSearching)
-    reportSkipped(tracking, candidate, `it is ${content.container}; expected text or gzip`)
-    return false
+    if (content.container !== undefined && file.role !== 'sibling') {
+      reportSkipped(tracking, candidate, `it is ${content.container}; expected text or gzip`)
+      return false
+    }
+    const isEmpty = content.fingerprint === ''
+    return !isEmpty && (!isSettled || tracking.isSearching)
   })
   return new Set(await byOriginality(tracking.files, candidates))
+}
+
+/**
+ * One attempt at a scan. What an incomplete attempt has assigned stays, and the next one verifies it.
+ * @param isSteady whether this listing can be trusted to show that a file is gone.
+ * @returns `false` if files have moved or a stream has just lost its file, so that the scan must be repeated.
+ */
+async function scanOnce(
+  tracking: Tracking,
+  isFlush: boolean,
+  isSteady: (found: FoundFile[]) => boolean,
+): Promise<boolean> {
+  const { runtime, patterns, tails, previous, isSearching: wasSearching } = tracking
+  const startedMs = Math.floor(runtime.clock.wallMs())
+  tracking.hasMoved = false
+  const held = new Set([...tails].map(({ file }) => file?.path))
+  // A folder can have many siblings, so they are examined only during a search, if they hold a stream, or if they are new.
+  const { files: found, siblings } = await patterns.find(
+    (path) => wasSearching || held.has(path) || previous?.siblings.has(path) === false,
+  )
+
+  const unknown = await claimByInode(tracking, found)
+  // A search that has just begun needs a listing with all siblings.
+  const hasSearchBegun = tracking.isSearching && !wasSearching
+  if (hasSearchBegun || tracking.hasMoved) return false
+
+  const candidates = await examineAll(tracking, unknown)
+  if (wasSearching && !tracking.hasMoved) await claimSuccessors(tracking, candidates)
+  if (tracking.hasMoved) return false
+  if ([...tails].some(isLost) && !isSteady(found)) return false
+
+  const strays = await claimRest(tracking, candidates, isFlush)
+  for (const tail of tails) {
+    const { file, checkpoint } = tail
+    const isCaughtUp = file?.role === 'followed' && file.sizeBytes <= checkpoint.position
+    if (isCaughtUp) tail.newSinceMs = startedMs
+    if (previous === undefined && wasRotatedOffline(tracking, tail)) tracking.hasRotated = true
+  }
+  reportStrays(tracking, strays)
+  if (tracking.hasMoved) return false
+
+  for (const tail of tails) tail.isMissing = tail.file === undefined
+  tracking.isSearching = false
+  tracking.hasRotated = false
+  tracking.previous = { startedMs, siblings }
+  return true
+}
+
+/** For the first scan: an unfinished stream that is no longer at its path was rotated while no collector ran. */
+function wasRotatedOffline({ foreign }: Tracking, tail: Tail): boolean {
+  const isUnfinished = !tail.isMissing && !tail.isDrained
+  return isUnfinished && !foreign.has(tail) && tail.file?.path !== tail.name
 }
 
 export function fileTracker(
@@ -358,6 +441,7 @@ export function fileTracker(
   const tracking: Tracking = {
     foreign,
     runtime,
+    patterns,
     files,
     reports,
     tails,
@@ -367,44 +451,6 @@ export function fileTracker(
     isSearching: own.length > 0,
     hasMoved: false,
     hasRotated: false,
-  }
-
-  /** @returns `false` if files have moved or a stream has just lost its file, so that the scan must be repeated. */
-  async function scanOnce(
-    isFlush: boolean,
-    isSteady: (found: FoundFile[]) => boolean,
-  ): Promise<boolean> {
-    const startedMs = Math.floor(runtime.clock.wallMs())
-    const { isSearching, previous } = tracking
-    tracking.hasMoved = false
-    const held = new Set([...tails].map(({ file }) => file?.path))
-    // A folder can have many siblings, so they are examined only during a search, if they hold a stream, or if they are
-    // new.
-    const { files: found, siblings } = await patterns.find(
-      (path) => isSearching || held.has(path) || previous?.siblings.has(path) === false,
-    )
-    const unknown = await claimByInode(tracking, found)
-    // A search that has just begun needs a listing with all siblings.
-    if (tracking.isSearching !== isSearching || tracking.hasMoved) return false
-    const candidates = await examineAll(tracking, unknown)
-    if (isSearching && !tracking.hasMoved) await claimSuccessors(tracking, candidates)
-    const isLosing = [...tails].some(({ file, isMissing }) => file === undefined && !isMissing)
-    if (tracking.hasMoved || (isLosing && !isSteady(found))) return false
-    const strays = await claimRest(tracking, candidates, isFlush)
-    for (const tail of tails) {
-      const { file, checkpoint } = tail
-      if (file?.role === 'followed' && file.sizeBytes <= checkpoint.position)
-        tail.newSinceMs = startedMs
-      // In the first scan, an unfinished stream that is no longer at its path was rotated while no collector ran.
-      const wasWritten = previous === undefined && !tail.isMissing && !tail.isDrained
-      tracking.hasRotated ||= wasWritten && !foreign.has(tail) && file?.path !== tail.name
-    }
-    reportStrays(tracking, strays)
-    if (tracking.hasMoved) return false
-    for (const tail of tails) tail.isMissing = tail.file === undefined
-    Object.assign(tracking, { isSearching: false, hasRotated: false })
-    tracking.previous = { startedMs, siblings }
-    return true
   }
 
   return {
@@ -420,7 +466,10 @@ export function fileTracker(
         listing = found.map(({ path, id }) => `${id} ${path}`).join('\n')
         return listing === before || attempt === attemptsMax
       }
-      while (attempt <= attemptsMax && !(await scanOnce(isFlush, isSteady))) attempt += 1
+      for (; attempt <= attemptsMax; attempt += 1) {
+        const isComplete = await scanOnce(tracking, isFlush, isSteady)
+        if (isComplete) return
+      }
     },
   }
 }

@@ -5,6 +5,8 @@
  *
  * Both mistakes are costly: a copy that is taken for a new log is collected twice, and a new log that is taken for a
  * copy is lost. So the rules ask for more circumstantial evidence the weaker the `Proof` of the common beginning is.
+ *
+ * The comparison has three results: a value, `undefined` for "these are unrelated", and `undecided` for "ask again".
  */
 import { beginAlike, type Content, measure, type Proof, proofOf } from './content.ts'
 import type { FoundFile } from './file-patterns.ts'
@@ -39,7 +41,10 @@ export interface Match extends Overlap {
 export const undecided: unique symbol = Symbol('undecided')
 type Outcome<Result> = Result | undefined | typeof undecided
 
+/** Above this size of the original, a compressed copy is matched by its beginning alone. */
 const largeBytes = 4_000_000
+
+const hasOpenPlainFile = ({ reader }: Tail): boolean => reader?.isCompressed === false
 
 /** Reads bytes of the candidate, from its known first or last bytes if they cover the range. */
 async function readText(
@@ -63,14 +68,22 @@ function readOriginal(
 ): Promise<string | undefined> | undefined {
   async function read(reader: FileReader): Promise<string | undefined> {
     const text = byteText(await reader.read(sizeBytes - lastBytes.length, lastBytes.length))
-    const isSettled = text === lastBytes || reader.isCompressed || tail.copyBytes !== undefined
-    return isSettled || (await verifyStream(tail, reader)) ? text : undefined
+    if (text === lastBytes) return text
+    // No program writes to an archive or a copy, so the difference is real.
+    if (reader.isCompressed || tail.copyBytes !== undefined) return text
+    // A live file may have been truncated since the scan, and the difference then says nothing about the candidate.
+    const stillHoldsStream = await verifyStream(tail, reader)
+    return stillHoldsStream ? text : undefined
   }
-  if (tail.reader?.isCompressed === false) return files.withReader(tail, undefined, read)
+  if (hasOpenPlainFile(tail)) return files.withReader(tail, undefined, read)
   return tail.file && files.peek(tail.file, read)
 }
 
-/** @returns `undefined` if the file and the stream differ somewhere. */
+/**
+ * Compares a candidate with a stream that begins alike, at two more places: before the stream's checkpoint, and at the
+ * candidate's end. It measures a compressed candidate, and keeps the result in `content.end`.
+ * @returns `undefined` if they differ at one of these.
+ */
 async function overlapOf(
   files: OpenFiles,
   candidate: Candidate,
@@ -86,6 +99,8 @@ async function overlapOf(
   content.end ??= await files.peek(file, measure)
   if (content.end === undefined) return undecided
   const { sizeBytes } = content.end
+
+  // The checkpoint has the last bytes that were collected. A shorter candidate has only a part of them, or none.
   const { position, lastBytes } = tail.checkpoint
   const atCheckpoint = await readText(
     files,
@@ -95,13 +110,17 @@ async function overlapOf(
   )
   if (atCheckpoint === undefined) return undecided
   if (!lastBytes.startsWith(atCheckpoint)) return undefined
-  const hasOriginal = tail.file !== undefined || tail.reader?.isCompressed === false
-  if (!hasOriginal || sizeBytes <= known.length) {
+
+  // The candidate's end can be compared only with a file of the stream, unless the fingerprint has covered it already.
+  const hasOriginal = tail.file !== undefined || hasOpenPlainFile(tail)
+  const endsInFingerprint = sizeBytes <= known.length
+  if (!hasOriginal || endsInFingerprint) {
     return { sizeBytes, isLonger: sizeBytes > knownBytes(tail), proof }
   }
   const original = await readOriginal(files, tail, content.end)
   if (original === undefined) return undecided
   if (!content.end.lastBytes.startsWith(original)) return undefined
+  // If the original has only a part of those bytes, it ends before the candidate does.
   return { sizeBytes, isLonger: original !== content.end.lastBytes, proof }
 }
 
@@ -109,6 +128,7 @@ async function overlapOf(
 export const mayBeLive = ({ file, isCompressed }: Candidate): boolean =>
   file.role === 'followed' && !isCompressed
 
+/** The greatest length that the stream is known to have had. */
 const knownBytes = ({ sizeBytes, checkpoint, beginning }: Tail): number =>
   Math.max(sizeBytes, checkpoint.position, beginning.fingerprint.length)
 
@@ -119,20 +139,32 @@ const knownBytes = ({ sizeBytes, checkpoint, beginning }: Tail): number =>
 function succeeds(candidate: Candidate, tail: Tail, overlap: Overlap): boolean {
   const { file } = candidate
   const { sizeBytes, isLonger, proof } = overlap
-  // The file has at least all that was read of the stream.
-  const isComplete =
+  const hasAllThatWasRead =
     sizeBytes >= Math.max(tail.checkpoint.position, tail.beginning.fingerprint.length)
-  if (file.id === tail.fileId && isComplete && (proof !== 'none' || !tail.isMissing)) return true
-  // What appears at the path after a rotation is the next generation.
-  if (file.path === tail.name && (!isComplete || proof === 'none')) return false
+  const hasProof = proof !== 'none'
+  const wasJustLost = !tail.isMissing
+
+  // A rename keeps the inode. But an inode that has been free for a while may belong to another log with the same banner.
+  const hasSameInode = file.id === tail.fileId
+  if (hasSameInode && hasAllThatWasRead && (hasProof || wasJustLost)) return true
+  // What appears at the stream's path after a rotation is the next generation, unless it clearly has the old content.
+  const isAtOldPath = file.path === tail.name
+  if (isAtOldPath && !(hasAllThatWasRead && hasProof)) return false
   if (proof === 'time') return true
   // Where the end of the stream is known, a longer file only has the same header.
-  if (isLonger && (tail.reader?.isCompressed === false || tail.isDrained)) return false
-  if (proof === 'length') return !isLonger || !tail.isMissing || file.role !== 'followed'
-  // There is no proof. A shorter file is accepted only if its name shows that rotation made it.
-  return isComplete ? !tail.isMissing : file.role !== 'sibling' && !mayBeLive(candidate)
+  const isEndKnown = hasOpenPlainFile(tail) || tail.isDrained
+  if (isLonger && isEndKnown) return false
+  if (proof === 'length') {
+    // A followed file that appears late and has more is taken for a new log with a long header.
+    const looksLikeNewLog = isLonger && !wasJustLost && file.role === 'followed'
+    return !looksLikeNewLog
+  }
+  // There is no proof, so the moment must speak for the file. For a shorter one, its name must show that rotation made it.
+  if (hasAllThatWasRead) return wasJustLost
+  return file.role !== 'sibling' && !mayBeLive(candidate)
 }
 
+/** @returns `undefined` if the file is unrelated to the stream, although their content agrees. */
 function kindOf(candidate: Candidate, tail: Tail, overlap: Overlap): Match['kind'] | undefined {
   const { file } = candidate
   const { isLonger, proof } = overlap
@@ -143,6 +175,7 @@ function kindOf(candidate: Candidate, tail: Tail, overlap: Overlap): Match['kind
     return proof === 'time' || isBetterCopy ? 'successor' : undefined
   }
   if (proof === 'time' || !mayBeLive(candidate)) return 'copy'
+  // A program may be writing this file. At the stream's own path it is the next generation, with the same banner.
   if (file.path === tail.name) return undefined
   return proof === 'length' ? 'copy' : 'lookalike'
 }
@@ -160,6 +193,7 @@ function rankOf({ file }: Candidate, { tail, sizeBytes, kind }: Match): number {
   return hints.reduce((rank, hint) => 2 * rank + Number(hint), commonBytes)
 }
 
+/** Finds the stream to which the file is most closely related. Of equal matches, the last in `tails` wins. */
 export async function bestMatch(
   files: OpenFiles,
   candidate: Candidate,
@@ -170,8 +204,9 @@ export async function bestMatch(
     if (!beginAlike(candidate.content, tail.beginning)) continue
     const overlap = await overlapOf(files, candidate, tail)
     if (overlap === undecided) return undecided
-    const kind = overlap && kindOf(candidate, tail, overlap)
-    if (overlap === undefined || kind === undefined) continue
+    if (overlap === undefined) continue
+    const kind = kindOf(candidate, tail, overlap)
+    if (kind === undefined) continue
     const match = { ...overlap, tail, kind }
     if (best === undefined || rankOf(candidate, match) >= rankOf(candidate, best)) best = match
   }

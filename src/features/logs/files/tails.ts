@@ -1,5 +1,15 @@
 /**
  * Tails: the streams that are followed, and their open files.
+ *
+ * A tail is in one of these states, which a scan (`file-tracker.ts`) moves it between:
+ *
+ * | state    | fields                                    | meaning                                                    |
+ * | -------- | ----------------------------------------- | ---------------------------------------------------------- |
+ * | assigned | `file` is set                             | the last scan found the stream in that file                |
+ * | lost     | no `file`, and not `isMissing`            | its file is gone, and the search for a successor is due    |
+ * | missing  | no `file`, and `isMissing`                | the search found none; the stream is forgotten a day later |
+ *
+ * `reader` is independent of these: a file that is open stays readable after its deletion.
  */
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { FileCheckpoint } from '../checkpoints.ts'
@@ -57,6 +67,7 @@ export interface OpenFiles {
 const openFilesMax = 128
 const retryAfterMs = 10_000
 
+/** Whether the stream can still be read, from a listed file or from an open one. */
 export const isHeld = ({ file, reader }: Tail): boolean => (file ?? reader) !== undefined
 
 export function createTail(checkpoint: FileCheckpoint): Tail {

@@ -48,106 +48,140 @@ const checkEveryMs = (logEveryMs: number): number =>
 /** This is no failure of the backup: the archiver starts again on the new primary. */
 const hasMoved = (error: unknown): boolean =>
   error instanceof UnavailableError && error.details?.hasMoved === true
+/** The log cannot be continued after this error, so a retry is useless. */
 const endsLog = (error: unknown): boolean => error instanceof CorruptDataError || hasMoved(error)
 
 /** Runs until `stopping` aborts or the log cannot be continued. */
-export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Promise<void> {
-  const { node, settings, status, archive, engine } = backup
-  const { name, everyMs, logEveryMs, retainMs } = settings
-  const { clock, timers, random } = node.runtime
+export function runArchiver(backup: OpenBackup, stopping: AbortSignal): Promise<void> {
+  return new Archiver(backup, stopping).run()
+}
+
+class Archiver {
+  readonly #backup: OpenBackup
   /** Aborts when the log cannot be continued. The caller then starts a new archiver, which reads the archive afresh. */
-  const broken = new AbortController()
-  const signal = anySignal([stopping, broken.signal])
-  const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
-  let current: (CompleteGeneration & LogShipper) | undefined
-  let nextBaseMs = 0
+  readonly #broken = new AbortController()
+  /** Aborts when the node stops or the archiver is broken. */
+  readonly #signal: AbortSignal
+  /** Wakes `maintain` early. */
+  readonly #maintenance: ReturnType<typeof notifier>
+  /** Unset until a generation has been resumed or completed. */
+  #current: (CompleteGeneration & LogShipper) | undefined
+  /** When the next base backup is due, by the wall clock. */
+  #nextBaseMs = 0
   /** The log of a damaged generation is still shipped, in case it can be repaired, but it does not count as archived. */
-  let isDamaged = false
+  #isDamaged = false
   /** The generations that were found damaged since the drills last passed. */
-  let damagedInRow = 0
-  const maintenance = notifier(timers)
+  #damagedInRow = 0
   /** The archive has every commit before this time. */
-  let archivedMs: number | undefined
+  #archivedMs: number | undefined
+
+  constructor(backup: OpenBackup, stopping: AbortSignal) {
+    this.#backup = backup
+    this.#signal = anySignal([stopping, this.#broken.signal])
+    this.#maintenance = notifier(backup.node.runtime.timers)
+  }
+
+  async run(): Promise<void> {
+    const { status } = this.#backup
+    await this.#backup.refreshStatus()
+    await this.#resume()
+    status.onSuccess('start')
+    await Promise.all([this.#maintain(), this.#shipContinuously(), this.#checkContinuously()])
+    await this.#current?.close()
+  }
 
   /** Also called while nothing is shipped, so that an alert on the lag fires. */
-  function measureLag(): void {
-    if (archivedMs === undefined) return
-    node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - archivedMs), { name })
+  #measureLag(): void {
+    const { node } = this.#backup
+    const { name } = this.#backup.settings
+    const { clock } = this.#backup.node.runtime
+    if (this.#archivedMs === undefined) return
+    node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - this.#archivedMs), { name })
   }
 
   /** Runs a step and reports its result to the status. @returns whether it succeeded. */
-  async function attempt(step: Step, work: () => Promise<unknown>): Promise<boolean> {
+  async #attempt(step: Step, work: () => Promise<unknown>): Promise<boolean> {
+    const { status } = this.#backup
     try {
-      signal.throwIfAborted()
+      this.#signal.throwIfAborted()
       await work()
       status.onSuccess(step)
       return true
     } catch (error) {
-      if (!signal.aborted && !hasMoved(error)) status.onFailure(step, error)
+      if (!this.#signal.aborted && !hasMoved(error)) status.onFailure(step, error)
       return false
     }
   }
 
   /** Makes the archive's newest generation the current one, if the database still has the log that continues it. */
-  async function resume(): Promise<void> {
-    const last = await readNewest(backup)
+  async #resume(): Promise<void> {
+    const { status } = this.#backup
+    const last = await readNewest(this.#backup)
     const end = last?.end
     if (last === undefined || end === undefined) return
-    archivedMs = end.untilMs
-    status.update({ untilMs: archivedMs })
-    measureLag()
-    const resumed = await resumeGeneration(backup, last, end, signal)
+    this.#archivedMs = end.untilMs
+    status.update({ untilMs: this.#archivedMs })
+    this.#measureLag()
+    const resumed = await resumeGeneration(this.#backup, last, end, this.#signal)
     if (resumed === undefined) return
-    nextBaseMs = resumed.nextBaseMs
-    current = { ...last, ...resumed.shipper }
+    this.#nextBaseMs = resumed.nextBaseMs
+    this.#current = { ...last, ...resumed.shipper }
     // Otherwise the next generation would take this log for that of another database.
-    if (resumed.isSuccessor) await ship()
+    if (resumed.isSuccessor) await this.#ship()
   }
 
-  async function ship(): Promise<void> {
-    const shipper = current
+  /** Uploads the new log of `current`. A failure goes to the status and is not thrown. */
+  async #ship(): Promise<void> {
+    const { status } = this.#backup
+    const shipper = this.#current
     if (shipper === undefined) return
     try {
       const untilMs = await status.watch(shipper.ship())
-      if (!isDamaged) {
-        archivedMs = untilMs
+      if (!this.#isDamaged) {
+        this.#archivedMs = untilMs
         status.update({ untilMs })
       }
       status.onSuccess('log')
     } catch (error) {
-      if (shipper !== current) return
+      // The generation was replaced and closed meanwhile, so its failure does not matter.
+      if (shipper !== this.#current) return
       if (!hasMoved(error)) status.onFailure('log', error)
-      if (endsLog(error)) broken.abort(error)
+      if (endsLog(error)) this.#broken.abort(error)
     }
   }
 
   /** Frees what earlier generations hold in the database, and deletes those that were never completed. */
-  async function clearBefore(number: number): Promise<void> {
+  async #clearBefore(number: number): Promise<void> {
+    const { archive, engine } = this.#backup
     for (const old of await archive.generations()) {
-      signal.throwIfAborted()
-      if (old.number >= number || old.number === current?.number) continue
+      this.#signal.throwIfAborted()
+      if (old.number >= number || old.number === this.#current?.number) continue
       await engine.release(old.number)
-      if (!isComplete(old) && !isManifestLost(old)) await archive.remove(old, signal)
+      if (!isComplete(old) && !isManifestLost(old)) await archive.remove(old, this.#signal)
     }
   }
 
   /** A database retains only so much log, so that of the new generation is shipped during the copy. */
-  async function uploadBaseAndLog(number: number, follower: LogFollower, shipper: LogShipper) {
+  async #uploadBaseAndLog(number: number, follower: LogFollower, shipper: LogShipper) {
+    const { status, archive } = this.#backup
+    const { logEveryMs } = this.#backup.settings
+    const { timers } = this.#backup.node.runtime
     const ended = new AbortController()
-    const copying = anySignal([signal, ended.signal])
-    async function shipMeanwhile(): Promise<void> {
+    const copying = anySignal([this.#signal, ended.signal])
+    const shipMeanwhile = async (): Promise<void> => {
       for (;;) {
         await sleep(timers, logEveryMs, { signal: copying }).catch(() => {})
         if (copying.aborted) return
         try {
           await status.watch(shipper.ship())
-          if (current === undefined) status.onSuccess('log')
+          if (this.#current === undefined) status.onSuccess('log')
         } catch (error) {
           if (endsLog(error)) throw error
           status.onFailure('log', error)
         }
       }
     }
+    // Whichever ends first stops the other. A failure of the log comes first, since it has then aborted the copy.
     const [base, log] = await Promise.allSettled([
       uploadBase(archive, number, follower, copying).finally(() => ended.abort()),
       shipMeanwhile().finally(() => ended.abort()),
@@ -157,119 +191,160 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     return base.value
   }
 
-  async function createGeneration(): Promise<void> {
+  /**
+   * Takes a base backup, and makes it the current generation. The manifest is the commit point: without one, the
+   * generation is incomplete, no restore uses it, and `clearBefore` deletes it. So everything that could invalidate the
+   * copy is checked right before the manifest is written, and the previous generation is closed only afterwards.
+   */
+  async #createGeneration(): Promise<void> {
+    const { node, status, archive, engine } = this.#backup
+    const { name, everyMs, logEveryMs } = this.#backup.settings
+    const { timers, random } = this.#backup.node.runtime
     await engine.requirePrimary?.()
     const source = await engine.identify()
-    const requireStillSole = await requireSoleSource(backup, source, signal)
+    const requireStillSole = await requireSoleSource(this.#backup, source, this.#signal)
     const number = await archive.claim(random.id('backup'))
-    await attempt('retention', () => clearBefore(number))
+    await this.#attempt('retention', () => this.#clearBefore(number))
     const follower = await engine.begin(number)
     const shipper = createLogShipper(archive, number, follower)
-    const previous = current
+    const previous = this.#current
     try {
-      const { sinceMs, facts, pieces } = await uploadBaseAndLog(number, follower, shipper)
+      const { sinceMs, facts, pieces } = await this.#uploadBaseAndLog(number, follower, shipper)
       // Before the manifest completes the generation, both its log and that of the previous one must reach its start.
-      while ((await shipper.ship()) < sinceMs) await sleep(timers, 5, { signal })
-      await ship()
+      while ((await shipper.ship()) < sinceMs) await sleep(timers, 5, { signal: this.#signal })
+      await this.#ship()
       if ((await engine.identify()).branch !== source.branch) {
         throw new UnavailableError('the database was replaced during its base backup')
       }
       await requireStillSole()
-      signal.throwIfAborted()
+      this.#signal.throwIfAborted()
       const origin = { engine: engine.name, source, addresses: await engine.addresses?.() }
       const manifest: Manifest = { ...origin, pieces, facts, logEveryMs }
-      const written = archive.write(manifestName({ number, sinceMs }), manifest)
-      await written
-        .then(() => archive.markCompleted(number))
-        .catch((error: unknown) => {
-          // The manifest may have been written, so restart and let the archive decide which generation continues.
-          status.onFailure('base', error)
-          broken.abort(error)
-          throw error
-        })
-      current = { number, sinceMs, ...shipper }
-      nextBaseMs = sinceMs + everyMs
-      isDamaged = false
+      await this.#commitGeneration(number, sinceMs, manifest)
+      this.#current = { number, sinceMs, ...shipper }
+      this.#nextBaseMs = sinceMs + everyMs
+      this.#isDamaged = false
       status.onSuccess('check')
       node.observer.event('backupTaken', { name, generation: number, since: formatTime(sinceMs) })
     } catch (error) {
       await shipper.close()
-      if (!broken.signal.aborted) await engine.release(number).catch(() => {}) // The next attempt retries it.
+      // A broken archiver may have completed the generation, whose log the database must then keep. If the release
+      // fails, the next attempt repeats it.
+      if (!this.#broken.signal.aborted) await engine.release(number).catch(() => {})
       throw error
     }
     await previous?.close()
-    await ship()
-    await attempt('retention', () => clearBefore(number))
-    await reportGap(backup, current.sinceMs)
+    await this.#ship()
+    await this.#attempt('retention', () => this.#clearBefore(number))
+    await reportGap(this.#backup, this.#current.sinceMs)
   }
 
-  async function applyRetention(): Promise<void> {
-    if (current === undefined) return
-    await clearBefore(current.number)
+  async #commitGeneration(number: number, sinceMs: number, manifest: Manifest) {
+    const { status, archive } = this.#backup
+    try {
+      await archive.write(manifestName({ number, sinceMs }), manifest)
+      await archive.markCompleted(number)
+    } catch (error) {
+      // The manifest may have been written, so restart and let the archive decide which generation continues.
+      status.onFailure('base', error)
+      this.#broken.abort(error)
+      throw error
+    }
+  }
+
+  async #applyRetention(): Promise<void> {
+    const { node, archive } = this.#backup
+    const { name, retainMs } = this.#backup.settings
+    const { clock } = this.#backup.node.runtime
+    if (this.#current === undefined) return
+    await this.#clearBefore(this.#current.number)
     // Also use the database's clock, so that one wrong clock cannot delete anything.
-    const nowMs = Math.min(clock.wallMs(), current.sinceMs)
+    const nowMs = Math.min(clock.wallMs(), this.#current.sinceMs)
     for (const old of findExpired(await archive.generations(), nowMs - retainMs)) {
-      await archive.remove(old, signal)
+      await archive.remove(old, this.#signal)
       node.observer.event('backupExpired', { name, generation: old.number })
     }
-    await backup.refreshStatus()
+    await this.#backup.refreshStatus()
   }
 
-  async function maintain(): Promise<void> {
-    const dueInMs = (): number => nextBaseMs - clock.wallMs()
-    for (let failures = 0; !signal.aborted; ) {
-      const hasBase = dueInMs() > 0 || (await attempt('base', createGeneration))
-      const isVerified = hasBase && (await attempt('drill', () => runDrills(backup, signal)))
-      const isPruned = hasBase && (await attempt('retention', applyRetention))
-      if (isVerified && !isDamaged) damagedInRow = 0
-      failures = isVerified && isPruned ? 0 : failures + 1
-      const retryMs = failures > 0 ? exponentialMs(retry, failures) : everyMs
-      const withoutBaseMs = current && !isDamaged ? everyMs : unprotectedRetryMs
+  async #maintain(): Promise<void> {
+    const { everyMs } = this.#backup.settings
+    const { clock } = this.#backup.node.runtime
+    const dueInMs = (): number => this.#nextBaseMs - clock.wallMs()
+    let failures = 0
+    while (!this.#signal.aborted) {
+      const isBaseDue = dueInMs() <= 0
+      const hasBase = isBaseDue ? await this.#attempt('base', () => this.#createGeneration()) : true
+      let hasFailed = !hasBase
+      if (hasBase) {
+        const isVerified = await this.#attempt('drill', () => runDrills(this.#backup, this.#signal))
+        // Retention is safe after a failed drill, because `findExpired` relies only on verified generations.
+        const isPruned = await this.#attempt('retention', () => this.#applyRetention())
+        if (isVerified && !this.#isDamaged) this.#damagedInRow = 0
+        hasFailed = !isVerified || !isPruned
+      }
+      failures = hasFailed ? failures + 1 : 0
+      const retryMs = hasFailed ? exponentialMs(retry, failures) : everyMs
+      // The backoff ends when the next base backup is due, and early while there is no sound generation.
+      const isProtected = this.#current !== undefined && !this.#isDamaged
+      const withoutBaseMs = isProtected ? everyMs : unprotectedRetryMs
       const limitMs = hasBase ? dueInMs() : withoutBaseMs
-      await maintenance.wait({ timeoutMs: Math.max(0, Math.min(retryMs, limitMs)), signal })
+      await this.#maintenance.wait({
+        timeoutMs: Math.max(0, Math.min(retryMs, limitMs)),
+        signal: this.#signal,
+      })
     }
   }
 
   /** Checks the base backup. The log is left to drills and `wait()`, because its listing is long. */
-  async function checkCurrent(): Promise<void> {
-    const checked = current
-    if (checked === undefined || isDamaged) return
+  async #checkCurrent(): Promise<void> {
+    const { status, archive } = this.#backup
+    const { clock } = this.#backup.node.runtime
+    const checked = this.#current
+    if (checked === undefined || this.#isDamaged) return
     try {
       await archive.requireIntact(checked, 0)
       status.onSuccess('check')
     } catch (error) {
-      if (checked !== current || signal.aborted) return
+      if (checked !== this.#current || this.#signal.aborted) return
       status.onFailure('check', error)
       if (!(error instanceof CorruptDataError)) return
-      isDamaged = true
-      await backup.markDamaged(checked.number)
-      if (checked !== current) return
+      this.#isDamaged = true
+      await this.#backup.markDamaged(checked.number)
+      if (checked !== this.#current) return
       // A store that damages every generation must not be filled with them.
-      const delayMs = damagedInRow > 0 ? exponentialMs(retry, damagedInRow) : 0
-      damagedInRow += 1
-      nextBaseMs = Math.min(nextBaseMs, clock.wallMs() + delayMs)
-      maintenance.notify()
+      const delayMs = this.#damagedInRow > 0 ? exponentialMs(retry, this.#damagedInRow) : 0
+      this.#damagedInRow += 1
+      this.#nextBaseMs = Math.min(this.#nextBaseMs, clock.wallMs() + delayMs)
+      this.#maintenance.notify()
     }
   }
 
-  async function checkContinuously(): Promise<void> {
-    for (; !signal.aborted; await pause(checkEveryMs(logEveryMs))) await checkCurrent()
+  async #checkContinuously(): Promise<void> {
+    const { logEveryMs } = this.#backup.settings
+    while (!this.#signal.aborted) {
+      await this.#checkCurrent()
+      await this.#pause(checkEveryMs(logEveryMs))
+    }
   }
 
-  async function shipContinuously(): Promise<void> {
+  async #shipContinuously(): Promise<void> {
+    const { logEveryMs } = this.#backup.settings
     // One more round runs after the abort, to ship what was written until the node stopped.
-    for (let isLast = false; !isLast && !broken.signal.aborted; await pause(logEveryMs)) {
-      isLast = signal.aborted
-      await ship()
-      measureLag()
+    let isLast = false
+    while (!isLast && !this.#broken.signal.aborted) {
+      isLast = this.#signal.aborted
+      await this.#ship()
+      this.#measureLag()
+      await this.#pause(logEveryMs)
     }
   }
 
-  await backup.refreshStatus()
-  await resume()
-  status.onSuccess('start')
-  await Promise.all([maintain(), shipContinuously(), checkContinuously()])
-  await current?.close()
+  /** Ends early, without an error, when the archiver stops. */
+  #pause(delayMs: number): Promise<void> {
+    const { timers } = this.#backup.node.runtime
+    return sleep(timers, Math.max(0, delayMs), { signal: this.#signal }).catch(() => {})
+  }
 }
 
 /** Reports a time before the generation that begins at `sinceMs` to which no restore is possible. */

@@ -11,6 +11,10 @@
  *
  * If no attempt has a response to pass on, `#respondWith` sends a problem instead. The client may leave at any stage
  * (`#onOver`).
+ *
+ * Events come in through `reached` (the timer), `#onOver` (the client), and the callbacks that `send` passes to `forward`:
+ * `#declines`, `#onResponse` and `#onEnd`. The machine answers through the protected methods, which `RetryHost` documents.
+ * It may do so before `dispatch` returns, so the fields can differ after each `dispatch`.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -75,6 +79,7 @@ export function reverseProxy(
   return (exchange, origin) => new ProxiedRequest(context, exchange, origin).begin()
 }
 
+/** Whether and how a request that has reached an endpoint may be sent to another. */
 function repeatsOf({ idempotent, isSticky }: ProxyContext, method: string): Repeats {
   // A sticky session moves only when its endpoint fails, not when it is slow.
   if (idempotent || method === 'GET' || method === 'HEAD' || method === 'OPTIONS')
@@ -144,7 +149,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   begin(): void {
     this.#exchange.onOver(() => this.#onOver())
     const { beganMs, deadlineMs } = this.state
-    // NaN, for a request without a deadline of its own, fails the comparison below.
+    // An RPC may bring an earlier deadline. NaN, for a request without one, fails the comparison below.
     const callerMs = this.#isRpc ? beganMs + rpcTimeoutMs(this.#exchange) : Number.NaN
     this.start(callerMs < deadlineMs ? callerMs : deadlineMs)
   }
@@ -156,6 +161,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     this.context.deadlines.add(this)
   }
 
+  /** Called by the route's deadlines at the time that `wakeAt` has set. */
   reached(nowMs: number): void {
     const { deadlineMs, running } = this.state
     if (nowMs >= deadlineMs) {
@@ -177,6 +183,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   protected pick(avoided: ReadonlySet<string> | undefined): Choice | undefined {
     const { pool, isSticky, preference } = this.context
     const key = this.#origin.address
+    // Only the first pick follows the cookie. A later one avoids the endpoints that were tried.
     if (isSticky && avoided === undefined) {
       this.#stickyChoice = pool.stickyEndpoint(this.#exchange.header('cookie'), key)
       if (this.#stickyChoice !== undefined) return this.#stickyChoice
@@ -217,7 +224,12 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     return sent
   }
 
-  /** @returns whether the response is held back or dropped. The client gets that of the last attempt, whatever its status. */
+  /**
+   * Called with the status of a response, before any of it goes to the client. A 421 or one of `retryStatuses` fails the
+   * attempt. The machine may keep such a response in reserve, because the client gets that of the last attempt,
+   * whatever its status.
+   * @returns whether the response is held back or dropped.
+   */
   #declines(attempt: Attempt, status: number, hasRetryAfter: boolean): boolean {
     const isMisdirected = status === 421
     if (!isMisdirected && !this.context.retryStatuses?.has(status)) return false
@@ -239,6 +251,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     this.dispatch({ type: 'failed', attempt: attempt.number, failure })
   }
 
+  /** The response of this attempt has begun to go to the client, which begins stage 2. */
   #onResponse(attempt: Attempt, status: number): void {
     const nowMs = this.nowMs()
     this.#responding = attempt
@@ -248,6 +261,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     this.context.observer.measure('gatewayResponseMs', this.#tookMs, { route: this.context.route })
   }
 
+  /** The exchange with an endpoint has ended: after its response began, in a way that ends the request, or as a failed attempt. */
   #onEnd(attempt: Attempt, end: ForwardEnd, cause: unknown): void {
     const isTooLarge = end === 'too-large'
     const reason = isTooLarge ? 'the request body is over bodyBytesMax' : cause
@@ -260,12 +274,14 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
       return
     }
     // No retry helps a body that is too large, nor an attempt that the machine has already chosen to deliver.
-    if (isTooLarge || this.#responding === attempt) {
+    const wasChosen = this.#responding === attempt
+    if (isTooLarge || wasChosen) {
       this.dispatch({ type: 'left', departure: 'abort' })
       this.#respondWith(isTooLarge ? tooLarge : broken, reason, [attempt])
       return
     }
     sent.isRefused = end === 'refused'
+    // The endpoint may have applied a `broken` request, but not one that is `undelivered` or `refused`.
     const kind = sent.isSent ? 'broken' : 'undelivered'
     this.#onFailure(attempt, reason, {
       kind: sent.isRefused ? 'refused' : kind,
@@ -282,14 +298,17 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   #onOver(): void {
     const exchange = this.#exchange
     const { phase, running, beganMs } = this.state
-    if (phase === 'over' && this.#responding === undefined) return
+    const isFinished = phase === 'over' && this.#responding === undefined
+    if (isFinished) return
     // A client that was still uploading to a connected endpoint has used up its time itself.
     const wasWaiting =
       exchange.isComplete || running.some((attempt) => !this.hosted(attempt).isSent)
     const isLate =
       this.#isRpc && wasWaiting && hasTimedOut(this.nowMs() - beganMs, rpcTimeoutMs(exchange))
-    if (this.#responding !== undefined)
-      return void this.#onLeftBody(this.hosted(this.#responding), isLate)
+    if (this.#responding !== undefined) {
+      this.#onLeftBody(this.hosted(this.#responding), isLate)
+      return
+    }
     if (isLate) this.context.markFailed(exchange)
     const departure = isLate ? 'timeout' : 'cancel'
     this.dispatch({ type: 'left', departure: this.#isRpc ? departure : 'disconnect' })
@@ -298,8 +317,10 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   /** The client has left while a response was streaming. @param isLate it left because of its deadline. */
   #onLeftBody(sent: ProxyAttempt, isLate: boolean): void {
     const { response, choice } = sent
+    // The status of an RPC comes after its body. With headers alone, the client has had no answer yet.
     const lacksStatus = this.#isRpc && response?.result === undefined
-    if (lacksStatus && !response?.hasBody) {
+    const isUnanswered = lacksStatus && !response?.hasBody
+    if (isUnanswered) {
       if (!isLate) choice.release?.cancelled?.()
       this.#finish(isLate ? failedBy('no response in time') : cancelled)
     } else {
@@ -311,6 +332,7 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     sent.cancel()
   }
 
+  /** Judges a response by its status. An unfinished body is judged by whether the endpoint was silent for an attempt's share of the timeout. */
   #resultOf({ response, forwarded, isExpectedToEnd }: ProxyAttempt): ResponseResult {
     const { timeoutMs, attemptsMax } = this.context
     const silentMs = isExpectedToEnd ? forwarded.silentMs : undefined
@@ -349,16 +371,22 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
     }
   }
 
+  /** No retry follows, so the client gets the best failed attempt: its response if that was kept, or else a problem. */
   protected deliver(attempt: Attempt): void {
     const { best, unreported: latest = attempt } = this.state
     const { cause } = this.hosted(latest)
-    if (best?.keptUntil === undefined) return void this.#respondWith(broken, cause, [latest])
+    const hasKeptResponse = best?.keptUntil !== undefined
+    if (!hasKeptResponse) {
+      this.#respondWith(broken, cause, [latest])
+      return
+    }
     this.#responding = attempt
-    // This fails for a response that is inside `#declines` right now, which passes when that returns `false`.
+    // `commit` returns `false` if `#declines` is deciding about this very response. It passes once `#declines` returns.
     const wasHeldBack = this.hosted(attempt).forwarded.commit()
     if (wasHeldBack && latest !== attempt) this.#report([latest], cause, this.#status)
   }
 
+  /** @param silent the attempts that had not answered when the time ran out. */
   protected fail(isTimeout: boolean, silent: readonly Attempt[]): void {
     const [first] = silent
     const { unreported } = this.state

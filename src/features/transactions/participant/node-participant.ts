@@ -1,6 +1,15 @@
 /**
  * A participant of a saga or TCC applies and undoes an effect once each, although requests arrive late, twice or out of order.
  * A marker row for each id commits in the caller's transaction, together with the effect.
+ *
+ * `transitions.ts` has the table of what each operation does in each state of the marker, and `locked-transition.ts`
+ * follows it. This file supplies the statements, for one of three kinds of target:
+ *
+ * - An asynchronous transaction. The calls in it take turns, so that their savepoints do not interleave.
+ * - A synchronous transaction, as on SQLite. No promise may appear, because the transaction would end before it.
+ * - A `SqlDatabase` without a transaction, which `database-participant.ts` serves.
+ *
+ * The steps are generators so that they are written once: `runAsync` awaits what they yield, and `runSync` passes it back.
  */
 
 import { errorText } from '../../../core/errors/describe-error.ts'
@@ -65,6 +74,18 @@ export interface MarkerHook {
   inspect?(marker: Marker): void
   /** Whitespace that is stored after the result of an `apply`. */
   readonly suffix?: string | undefined
+}
+
+/** One operation in the user's transaction. */
+interface Call {
+  readonly tx: Transaction
+  /** Identifies the transaction where `tx` is only a wrapper of it. */
+  readonly handle: NonNullable<StatementRunner['handle']> | Transaction
+  readonly id: string
+  readonly hook: MarkerHook | undefined
+  readonly ifNotApplied: MarkerOps['ifNotApplied']
+  /** The ids that this transaction has applied. To apply one of them again is a mistake of the caller, and no retry. */
+  readonly recent: ReturnType<typeof recentAppliesOf> | undefined
 }
 
 const undoNames = optionNames<UndoOptions>({ ifNotApplied: true })
@@ -148,7 +169,7 @@ export function createParticipant(
   const bare = bareScope(name, scope)
   let calls = 0
 
-  /** Also purges two old markers for each call, so that finished ones cannot pile up. */
+  /** Locks and reads the marker of an id. It also purges two old markers for each call, so that finished ones cannot pile up. */
   function* lock(dialect: SqlDialect, id: string): TransactionPart<Marker> {
     yield* bare.convertIn(dialect)
     const nowMs = wallMs()
@@ -168,11 +189,58 @@ export function createParticipant(
     return { ...marker, result: encryption.decrypt(String(marker.result), ['effect', scope, id]) }
   }
 
-  /**
-   * One `apply`, `confirm` or `undo` in the user's transaction. It locks the id's marker, and `runLockedTransition`
-   * then decides from that marker whether the work runs, and updates it through `markerOps`. With a synchronous
-   * transaction, as on SQLite, the same steps run without a promise.
-   */
+  /** Called for an `apply` whose marker shows that it has taken effect before. */
+  function* checkRepeat(
+    { id, recent }: Call,
+    runner: StatementRunner,
+    transactionId: string | undefined,
+  ): Generator<unknown, void> {
+    if (recent !== undefined && (yield* recent.has(runner, { scope, id, transactionId }))) {
+      throw new InvalidArgumentError(
+        `participant "${name}" got the id "${id}" twice in one transaction, and would skip the second effect; give each effect its own id, as each() does`,
+      )
+    }
+    onRepeat?.(id)
+  }
+
+  /** Writes the new state of a locked marker. The text `null` stands for no result, and is not encrypted. */
+  function writeMarker({ id, hook }: Call, runner: StatementRunner, next: Marker): unknown {
+    const { state, result } = next
+    const text = state === 'applied' ? result + (hook?.suffix ?? '') : result
+    const stored = text === 'null' ? text : encryption.encrypt(text, ['effect', scope, id])
+    const marker = { state, result: stored }
+    const update = (dialect: SqlDialect) =>
+      updateMarker(dialect, { scope, id }, marker, wallMs(), retention.appliedOffsetMs)
+    return runPart(runner, update, schema)
+  }
+
+  /** A refusal that is thrown rolls the transaction back, and its marker must then be written again. */
+  function trackRefusal({ tx, handle, id }: Call, refusal: Refusal): void {
+    trackRefusalMarker([tx, handle], {
+      write: (other) => rewriteRefusal(other as Transaction, id, refusal),
+      isIn: (other) => join(other as Transaction, () => isRefusedIn({ scope, id }), schema),
+    })
+  }
+
+  /** What `runLockedTransition` may do to the marker of this call, and how it runs the user's work. */
+  function markerOps(call: Call, runner: StatementRunner, { txid }: Marker): MarkerOps {
+    const { handle, id, recent, ifNotApplied } = call
+    const run = runner.sync ? runSync : runAsync
+    return {
+      onApplied: () => recent && run(recent.add(runner, { scope, id, transactionId: txid })),
+      onRepeat: () => run(checkRepeat(call, runner, txid)),
+      ifNotApplied,
+      guarded: (work) =>
+        runner.sync
+          ? runSync(inSavepoint(runner, () => requireSyncResult(name, work())))
+          : runAsync(inSavepoint(runner, () => withNestedCalls(handle, work))),
+      textOf: (result) => stringifySorted(`result of "${id}"`, result, resultLengthMax),
+      refused: (refusal) => trackRefusal(call, refusal),
+      change: (next) => writeMarker(call, runner, next),
+    }
+  }
+
+  /** One `apply`, `confirm` or `undo` in the user's transaction: it locks the id's marker, and follows the transition. */
   function inTransaction(
     operation: Operation,
     tx: Transaction,
@@ -187,67 +255,29 @@ export function createParticipant(
     const hook = options?.[markerHook]
     if (ifNotApplied !== undefined) requireHandler('ifNotApplied', ifNotApplied)
     node.nameClaims?.assert('participant', name, database)
+
     const first = statementRunner(tx)
     const handle = first.handle ?? tx
-    const textOf = (result: unknown): string =>
-      stringifySorted(`result of "${id}"`, result, resultLengthMax)
-    // A refusal that is thrown rolls the transaction back, and its marker must then be written again.
-    const refused = (refusal: Refusal): void =>
-      trackRefusalMarker([tx, handle], {
-        write: (other) => rewriteRefusal(other as Transaction, id, refusal),
-        isIn: (other) => join(other as Transaction, () => isRefusedIn({ scope, id }), schema),
-      })
+    // A branch, which passes a hook, applies one id in each transaction, and so needs no check for repeats.
+    const recent = hook === undefined ? recentAppliesOf(handle) : undefined
+    const call: Call = { tx, handle, id, hook, ifNotApplied, recent }
     const lockWith = (runner: StatementRunner) =>
       runPart(runner, (dialect) => lock(dialect, id), schema)
-    // An id that is applied twice in one transaction is a mistake of the caller, and no retry, so the ids are
-    // remembered. A branch needs no such check, because it applies one id in each transaction.
-    const recent = hook === undefined ? recentAppliesOf(handle) : undefined
-    const run = first.sync ? runSync : runAsync
-    function* checkRepeat(
-      runner: StatementRunner,
-      transactionId: string | undefined,
-    ): Generator<unknown, void> {
-      if (recent !== undefined && (yield* recent.has(runner, { scope, id, transactionId }))) {
-        throw new InvalidArgumentError(
-          `participant "${name}" got the id "${id}" twice in one transaction, and would skip the second effect; give each effect its own id, as each() does`,
-        )
-      }
-      onRepeat?.(id)
+    function transition(runner: StatementRunner, before: Marker): Steps {
+      hook?.inspect?.(before)
+      return runLockedTransition(operation, id, before, work, markerOps(call, runner, before))
     }
-    const markerOps = (runner: StatementRunner, { txid }: Marker): MarkerOps => ({
-      onApplied: () => recent && run(recent.add(runner, { scope, id, transactionId: txid })),
-      onRepeat: () => run(checkRepeat(runner, txid)),
-      ifNotApplied,
-      guarded: (call) =>
-        runner.sync
-          ? runSync(inSavepoint(runner, () => requireSyncResult(name, call())))
-          : runAsync(inSavepoint(runner, () => withNestedCalls(handle, call))),
-      textOf,
-      refused,
-      change({ state, result }: Marker): unknown {
-        const text = state === 'applied' ? result + (hook?.suffix ?? '') : result
-        const stored = text === 'null' ? text : encryption.encrypt(text, ['effect', scope, id])
-        const marker = { state, result: stored }
-        return runPart(
-          runner,
-          (dialect) =>
-            updateMarker(dialect, { scope, id }, marker, wallMs(), retention.appliedOffsetMs),
-          schema,
-        )
-      },
-    })
+
     if (first.sync) {
       const before = withTable(tx as SyncTransaction, () => lockWith(first)) as Marker
-      hook?.inspect?.(before)
-      return runSync(runLockedTransition(operation, id, before, work, markerOps(first, before)))
+      return runSync(transition(first, before))
     }
     return running.run(() =>
       runSerially(handle, async () => {
         // The transaction may have ended while this call waited.
         const runner = statementRunner(tx)
         const before = (await lockWith(runner)) as Marker
-        hook?.inspect?.(before)
-        return runAsync(runLockedTransition(operation, id, before, work, markerOps(runner, before)))
+        return runAsync(transition(runner, before))
       }),
     )
   }
@@ -267,7 +297,7 @@ export function createParticipant(
     return statementRunner(tx).sync ? runSync(steps()) : runAsync(steps())
   }
 
-  /** Dispatches on the first argument, which the compiler cannot narrow. Drizzle has a `dialect`, too. */
+  /** Tells a `SqlDatabase` from a transaction. It looks at the first argument, which the compiler cannot narrow. Drizzle has a `dialect`, too. */
   const dispatch =
     (operation: Operation) =>
     (target: Partial<SqlDatabase>, id: string, work: never, options?: UndoOptions): unknown =>
@@ -303,8 +333,9 @@ function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
 }
 
 function requireSyncResult(name: string, result: unknown): unknown {
-  // The error below stands for a rejection.
-  if (!catchRejection(result, () => {})) return result
+  // The error below is reported in place of any rejection of the promise.
+  const isPromise = catchRejection(result, () => {})
+  if (!isPromise) return result
   throw new InvalidArgumentError(
     `the work of participant "${name}" returned a promise; a synchronous transaction ends before it does`,
   )

@@ -12,6 +12,13 @@
  *
  * The strongest evidence for a header is `namesColumns`: a word above a column of values. `requireCertainHeader` then
  * checks the choice against the data below it.
+ *
+ * | the file begins with (`/` ends a line)          | result                            |
+ * | ----------------------------------------------- | --------------------------------- |
+ * | `sku,units / a,1 / b,2`                         | the first row                     |
+ * | `Sales report / sku,units / a,1 / b,2`          | the second row                    |
+ * | `Exported by:,Ann / / sku,units / a,1 / b,2`    | the row after the empty line      |
+ * | `Report,Sales / / sku,units / a,1 / b,2`        | an error: either could be meant   |
  */
 import { SchemaMismatchError } from '../../../../core/errors/errors.ts'
 import { usualMissing } from '../types/column-types.ts'
@@ -35,11 +42,15 @@ export interface HeaderChoice {
   readonly alternative?: SampleRow
 }
 
+/** The header is looked for among this many rows. */
 const titleRowsMax = 50
 /** How many rows of words can be notes, if only their place suggests it. */
 const noteRowsMax = 10
 /** How many rows below a possible header are compared with it. */
 const comparedRowsMax = 20
+
+const firstRow: HeaderChoice = { index: 0 }
+const firstRowOr = (alternative: SampleRow): HeaderChoice => ({ index: 0, alternative })
 
 const isValue = (cell = ''): boolean => isNumber(cell.trim()) || isDate(cell.trim())
 const isYear = (cell = ''): boolean => /^(19|20)\d\d$/.test(cell.trim())
@@ -92,7 +103,9 @@ function namesColumns(
   return row.cells.some((cell, column) => {
     const cells = cellsOf(below, column)
     const needed = share === 'all' ? cells.length : Math.floor(cells.length / 2) + 1
-    if (isMissing(cell) || cells.filter(isValue).length < Math.max(1, needed)) return false
+    const isAboveValues = cells.filter(isValue).length >= Math.max(1, needed)
+    if (isMissing(cell) || !isAboveValues) return false
+    // A year above other years is data.
     return !isYear(cell) || !cells.some(isYear)
   })
 }
@@ -127,6 +140,7 @@ function tableWidth(rows: readonly SampleRow[]): number {
   return Math.max(modeOf(widths), isTable ? modeOf(widths.slice(lastPart)) : 0)
 }
 
+/** @param rows the first rows of the file, without empty lines. */
 export function findHeader(rows: readonly SampleRow[]): HeaderChoice {
   const comments = countComments(rows)
   if (comments > 0) {
@@ -135,29 +149,34 @@ export function findHeader(rows: readonly SampleRow[]): HeaderChoice {
   }
   const [first] = rows
   const width = tableWidth(rows)
-  if (first === undefined || width < 2) return { index: 0 }
+  if (first === undefined || width < 2) return firstRow
   const table = rows.filter(({ cells }) => cells.length === width)
-  const filled = modeOf(table.map((row) => row.filled))
+  const usuallyFilled = modeOf(table.map((row) => row.filled))
   const isRemark = isComment(first) && first.cells.length !== width
-  if (!isRemark && first.filled >= filled && isWords(first)) return judgeFirstRowOfWords(rows)
+  const hasGaps = first.filled < usuallyFilled
+  if (!isRemark && !hasGaps && isWords(first)) return judgeFirstRowOfWords(rows)
 
   // The header of a table with row labels has an empty first cell.
-  const isFull = (row: SampleRow) =>
-    row.cells.length === width && row.filled >= filled - (row.cells[0] === '' ? 1 : 0)
+  function isFull({ cells, filled }: SampleRow): boolean {
+    const emptyCorners = cells[0] === '' ? 1 : 0
+    return cells.length === width && filled + emptyCorners >= usuallyFilled
+  }
   if (isFull(first)) return findBelowNotes(rows)
   const index = rows.slice(0, titleRowsMax).findIndex(isFull)
-  return index < 0 ? { index: 0 } : judgeFirstFullRow(rows, index)
+  return index < 0 ? firstRow : judgeFirstFullRow(rows, index)
 }
 
 /** A full first row of words is the header, unless it can be a note such as `Report,Sales` above another header. */
 function judgeFirstRowOfWords(rows: readonly SampleRow[]): HeaderChoice {
-  const choice = hasDoubledLineEnds(rows) ? { index: 0 } : findBelowNotes(rows)
+  const choice = hasDoubledLineEnds(rows) ? firstRow : findBelowNotes(rows)
   const first = rows[0] as SampleRow
-  if (choice.index > 0 || choice.alternative !== undefined || isIdentifier(first)) return choice
+  const hasFoundLaterHeader = choice.index > 0 || choice.alternative !== undefined
+  if (hasFoundLaterHeader || isIdentifier(first)) return choice
+  // A table of words gives no evidence by its values. A later row at which the form changes is enough to ask the user.
   const alternative = rows
     .slice(0, noteRowsMax)
     .find((row, at) => at > 0 && canBeNames(row) && !repeats(row, first) && beginsTable(rows, at))
-  return alternative === undefined ? choice : { index: 0, alternative }
+  return alternative === undefined ? choice : firstRowOr(alternative)
 }
 
 /** Whether the form of the file changes at this row, as it does between notes and a table. */
@@ -185,9 +204,10 @@ function findBelowNotes(rows: readonly SampleRow[]): HeaderChoice {
         row.followsBlank && !repeats(row, first) && namesColumns(row, rows.slice(at + 1)),
     )
   const alternative = rows[index]
-  if (alternative === undefined) return { index: 0 }
+  if (alternative === undefined) return firstRow
   const notes = rows.slice(0, index).filter((row) => row.filled > 1)
-  return notes.length > 0 && notes.every(isNote) ? { index } : { index: 0, alternative }
+  // Rows are skipped only if each one with several cells is plainly a note. Otherwise they may be a first table.
+  return notes.length > 0 && notes.every(isNote) ? { index } : firstRowOr(alternative)
 }
 
 /**
@@ -198,9 +218,8 @@ function judgeFirstFullRow(rows: readonly SampleRow[], index: number): HeaderCho
   const above = rows.slice(0, index)
   const [row, ...below] = rows.slice(index) as [SampleRow, ...SampleRow[]]
   const first = above[0] as SampleRow
-  const firstRow = { index: 0 }
   const fullRow = { index }
-  const undecided = { index: 0, alternative: row }
+  const undecided = firstRowOr(row)
 
   // The more the first row looks like a header, the more evidence the full row needs.
   const firstFitsTable = first.cells.length === row.cells.length && !isComment(first)
@@ -220,6 +239,7 @@ function judgeFirstFullRow(rows: readonly SampleRow[], index: number): HeaderCho
   const isSeparated = row.followsBlank && below[0]?.followsBlank !== true
   const firstIsProse = isPhrase(first) || isNote(first)
   if (isSeparated && isWords(row) && firstIsProse) return fullRow
+  // Something speaks against the first row, but not enough to skip it.
   const firstMayBeTitle = hasOnlyFirstCell(first) && (isWords(row) || isPhrase(first))
   return isSeparated || firstMayBeTitle ? undecided : firstRow
 }

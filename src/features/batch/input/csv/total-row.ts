@@ -4,7 +4,8 @@
  *
  * Each cell of a labelled row is compared with the column above it (`relationOf`), and the relations together give a
  * verdict (`weigh`): `skip` a total, `keep` a record, or `unclear`, which fails the job and asks for the option
- * `totalRow`.
+ * `totalRow`. Below the rows `Ann,10` and `Bob,20`, the row `Total,30` is skipped, `Total,5` is kept, and `Total,25`
+ * is unclear.
  *
  * The only rows to compare with are those of the sample at the start of the file. Every task has the same sample, so
  * the verdict does not depend on how the file is split.
@@ -20,6 +21,7 @@ export type Verdict = 'skip' | 'keep' | 'unclear'
 /** Among fewer rows, an ordinary record often exceeds all others together. */
 const outweighedRowsMin = 5
 
+/** Removes a currency code, a currency sign or a percent sign. */
 const withoutUnit = (cell = ''): string =>
   cell.replace(/^[A-Z]{3} | [A-Z]{3}$|\s?[\p{Sc}%]\s?/gu, '').trim()
 
@@ -63,9 +65,18 @@ interface Column {
 interface Above {
   readonly count: number
   readonly columns: readonly Column[]
+  /** Those of the rows that have the label of a total themselves. */
   readonly labelled: readonly Cells[]
   /** Whether these are all the rows above. In a large file they are only the first ones. */
   readonly isWhole: boolean
+}
+
+interface ClassifiedSample {
+  /** For each labelled row, by its cells as JSON. */
+  readonly verdicts: ReadonlyMap<string, Verdict>
+  /** Whether any of them is a total, or may be. */
+  readonly hasTotals: boolean
+  readonly all: Above
 }
 
 /** Only so many labelled rows at the end of the sample are also compared with all rows above, which takes long. */
@@ -76,9 +87,10 @@ const grandTotalsMax = 8
  * @param isWhole whether the layout holds all rows of the file.
  */
 export function createTotalClassifier(layout: Layout, isWhole: boolean) {
-  const samplesByWidth = new Map<number, ReturnType<typeof classifySample>>()
+  const samplesByWidth = new Map<number, ClassifiedSample>()
 
-  function sampleOf(width: number) {
+  /** The rows of the sample with this many cells, without repetitions of the header. */
+  function sampleOf(width: number): ClassifiedSample {
     let sample = samplesByWidth.get(width)
     if (sample === undefined) {
       const rows = layout.rows.filter((row) => row.length === width && row[0] !== layout.header[0])
@@ -105,9 +117,9 @@ export function createTotalClassifier(layout: Layout, isWhole: boolean) {
  * Classifies each labelled row of the sample, as a grand total and as a subtotal. The verdicts are keyed by the row's
  * cells, because a task does not know the number of a row. Equal rows with different verdicts are `unclear`.
  */
-function classifySample(rows: readonly Cells[], isWhole: boolean) {
+function classifySample(rows: readonly Cells[], isWhole: boolean): ClassifiedSample {
   const labels = rows.map(findTotalLabel)
-  const places = rows.flatMap((_, index) => (labels[index] ? [index] : []))
+  const labelledIndexes = rows.flatMap((_, index) => (labels[index] ? [index] : []))
   const summarize = (from: number, to: number, hasAll = true): Above => {
     const part = rows.slice(from, to)
     const columns = (part[0] ?? []).map((_, at) =>
@@ -117,16 +129,17 @@ function classifySample(rows: readonly Cells[], isWhole: boolean) {
     return { count: part.length, columns, labelled, isWhole: hasAll }
   }
   const verdicts = new Map<string, Verdict>()
-  for (const [number, index] of places.entries()) {
+  for (const [number, index] of labelledIndexes.entries()) {
     const cells = rows[index] as Cells
     const label = labels[index] as TotalLabel
     const found: Verdict[] = []
-    const mayBeGrandTotal = number >= places.length - grandTotalsMax
+    const mayBeGrandTotal = number >= labelledIndexes.length - grandTotalsMax
     if (mayBeGrandTotal) found.push(classify(cells, label, summarize(0, index)))
     // Among many records with other text, one is the sum of its neighbours by chance.
     const mayBeSubtotal = label.isNeverName || cells.filter(isText).length === 1
-    const groupStart = (places[number - 1] ?? -1) + 1
+    const groupStart = (labelledIndexes[number - 1] ?? -1) + 1
     if (mayBeSubtotal) found.push(classify(cells, label, summarize(groupStart, index)))
+    // It is enough that the row is a total in one of the two ways.
     const verdict = (['skip', 'unclear'] as const).find((one) => found.includes(one)) ?? 'keep'
     const key = JSON.stringify(cells)
     const earlier = verdicts.get(key) ?? verdict
@@ -166,14 +179,23 @@ function weigh(cells: Cells, label: TotalLabel, above: Above): Verdict {
   )
   const has = (...kinds: Relation[]) => relations.some((relation) => kinds.includes(relation))
   const isAllLabelled = labelled.length === count
-  const isUnanimous = has('sum') && !has('rank', 'suspect', 'larger', 'smaller', 'text')
-  // A sum alone is no proof in four cases: the sum of one row is that row, the sum of a large file is known only in
-  // part, a record with a name can be a sum by chance, and the rows above may all have such names.
-  const needsGap = count === 1 || !isWhole || label.mayBeName || isAllLabelled
-  if (isUnanimous && (has('gap') || !needsGap)) return 'skip'
-  if (has('sum')) return 'unclear'
-  if (has('gap')) return label.mayBeName && has('smaller') ? 'keep' : 'unclear'
-  if (has('smaller', 'text', 'rank')) return 'keep'
+
+  if (has('sum')) {
+    const isUnanimous = !has('rank', 'suspect', 'larger', 'smaller', 'text')
+    // A sum alone is no proof in four cases: the sum of one row is that row, the sum of a large file is known only in
+    // part, a record with a name can be a sum by chance, and the rows above may all have such names.
+    const needsGap = count === 1 || !isWhole || label.mayBeName || isAllLabelled
+    const isProven = isUnanimous && (has('gap') || !needsGap)
+    return isProven ? 'skip' : 'unclear'
+  }
+
+  // Without a sum the row is never skipped. What is left is whether it is safe to keep.
+  if (has('gap')) {
+    const isIncompleteRecord = label.mayBeName && has('smaller')
+    return isIncompleteRecord ? 'keep' : 'unclear'
+  }
+  const hasCellOfRecord = has('smaller', 'text', 'rank')
+  if (hasCellOfRecord) return 'keep'
   if (!has('larger')) return has('suspect') ? 'unclear' : 'keep'
   // The rows above may hold subtotals, or a filter may have hidden some. But a company can simply be the largest.
   const hasSubtotals =
@@ -204,12 +226,14 @@ function compare(text: string, { count, sum, min, max }: Numbers, isWhole: boole
   // A spreadsheet adds the exact values and saves the rounded ones.
   const digits = text.split('.')[1]?.length ?? 0
   const rounding = (count + 1) / 2 / 10 ** digits
+  // In a long column that allowance would admit almost any number, so it is also limited to a share of the sum.
   const tolerance = Math.min(rounding, Math.abs(sum) * (digits === 0 ? 1e-4 : 0.02))
   if (Math.abs(sum - total) <= tolerance + 1e-9) return 'sum'
   // One record hardly exceeds all those of the sample together.
   if (!isWhole && sum !== 0 && total / sum > 1) return 'sum'
   if (count >= outweighedRowsMin && sum > 0 && total > sum) return 'suspect'
   // A record continues a constant column, such as a year, as well as a mean does.
-  if (varies && Math.abs(sum / count - total) <= 1 / 10 ** digits / 2) return 'mean'
+  const isRoundedMean = Math.abs(sum / count - total) <= 1 / 10 ** digits / 2
+  if (varies && isRoundedMean) return 'mean'
   return min >= 0 && max > total ? 'smaller' : 'larger'
 }
