@@ -3,6 +3,14 @@
  * answer is the same. Spark schedules them, repeats those that are lost, and sorts the pairs in between.
  *
  * A failure that would recur is written as a line, and fails the job. Any other is thrown, and Spark retries the task.
+ *
+ * Spark and a task exchange lines of fields that are separated by tabs. The first letter tells what a line is:
+ *
+ * - `k`: a pair, with its encoded key and its JSON. A map task also writes the pair's position, for Spark to sort by.
+ * - `m`: the summary or the failure of one split. A reduce task passes these on unchanged.
+ * - `r`: the summary or the failure of a reduce task.
+ *
+ * The input of a map task is the index of a split on each line.
  */
 import { errorText } from '../../../core/errors/describe-error.ts'
 import { ConfigurationError, isHoldfastError } from '../../../core/errors/errors.ts'
@@ -143,6 +151,7 @@ async function reducePartition(executor: Executor, setup: TaskSetup): Promise<vo
     return { entries, results }
   }
   const summary = await reduceAll().catch(toPermanentFailure)
+  // After a failure, the rest of the input is still read, for the summaries in it.
   for await (const _ of pairs());
   emit(`r\t${JSON.stringify(summary)}`)
 }

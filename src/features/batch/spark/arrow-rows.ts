@@ -55,6 +55,7 @@ const types = {
   largeBinary: 19,
   largeUtf8: 20,
 } as const
+/** The `unit` of an interval that has only months. */
 const yearMonth = 0
 const batchRows = 2_048
 
@@ -105,10 +106,15 @@ function createReader(column: string, data: ArrowData): Read {
   return (index) => (data.getValid(index) ? read(index) : null)
 }
 
+/**
+ * Reads a type whose values all have one size, from their little-endian bytes.
+ * @returns `undefined` for any other type.
+ */
 function fixedReader(column: string, { type, values }: ArrowData): Read | undefined {
   const view = values && new DataView(values.buffer, values.byteOffset, values.byteLength)
   const int32 = (offset: number) => view.getInt32(offset, true)
   const int64 = (offset: number) => view.getBigInt64(offset, true)
+  // The units 0 to 3 are seconds, milliseconds, microseconds and nanoseconds.
   const ticksPerSecond = 1_000n ** BigInt(type.unit ?? 0)
   switch (type.typeId) {
     case types.int:
@@ -117,6 +123,7 @@ function fixedReader(column: string, { type, values }: ArrowData): Read | undefi
     case types.bool:
       return (index) => (view.getUint8(index >> 3) & (1 << (index & 7))) !== 0
     case types.decimal:
+      // A signed integer of 128 bits, with the low half first.
       return (index) =>
         formatDecimal(
           (int64(index * 16 + 8) << 64n) + view.getBigUint64(index * 16, true),
@@ -132,12 +139,14 @@ function fixedReader(column: string, { type, values }: ArrowData): Read | undefi
       return (index) => toInterval(0, 0, (int64(index * 8) * 10n ** 6n) / ticksPerSecond)
     case types.interval:
       if (type.unit === yearMonth) return (index) => toInterval(int32(index * 4), 0, 0n)
+      // 16 bytes: months, days and nanoseconds.
       return (index) =>
         toInterval(int32(index * 16), int32(index * 16 + 4), int64(index * 16 + 8) / 1_000n)
   }
   return undefined
 }
 
+/** Reads text, bytes and nested types. Except in a struct, value `i` reaches from offset `i` to offset `i + 1`. */
 function variableReader(column: string, data: ArrowData): Read {
   const { type, values, valueOffsets, children } = data
   const start = (index: number) => Number(valueOffsets[index])

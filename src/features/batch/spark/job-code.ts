@@ -25,7 +25,9 @@ interface Manifest {
   readonly peerDependencies?: Dependencies
 }
 
+/** Matches `from 'x'`, `import 'x'`, `import('x')` and `require('x')`. The second group is the specifier. */
 const imports = /(?:\bfrom|\bimport\s*\(?|\brequire\s*\()\s*(['"`])([^'"`\n]+)\1/g
+/** Matches a `URL` that is relative to the module, with which it names a file beside it. */
 const neighbours = /\bURL\s*\(\s*(['"`])([^'"`\n]+)\1\s*,\s*import\.meta\.url/g
 const script = /\.[cm]?[jt]s$/
 const loadable = /\.([cm]?[jt]s|json|node|wasm)$/
@@ -71,6 +73,7 @@ async function findAbove(folder: string, path: string): Promise<string | undefin
   return undefined
 }
 
+/** Adds a file of the user's, and for a script all that it imports or names. */
 async function addOwnFile(search: Search, given: string): Promise<void> {
   const path = await resolveLinks(search, given)
   if (search.files.has(path)) return
@@ -102,8 +105,12 @@ async function addImport(search: Search, specifier: string, from: string): Promi
   if (nodeModule.isBuiltin(specifier)) return
   const isPath = /^(\.|\/|file:)/.test(specifier)
   const [name] = /^(@[^/]+\/)?[^/]+/.exec(specifier) ?? []
-  if (!isPath && name && (await addPackage(search, name, dirname(from)))) return
-  const path = (isPath && (await fileAt(specifier, from))?.path) || tryResolve(specifier, from)
+  if (!isPath && name) {
+    const isInstalled = await addPackage(search, name, dirname(from))
+    if (isInstalled) return
+  }
+  const exact = isPath ? await fileAt(specifier, from) : undefined
+  const path = exact?.path ?? tryResolve(specifier, from)
   if (path !== undefined) await addOwnFile(search, path)
 }
 

@@ -1,6 +1,8 @@
 /**
  * The requests and responses of `spark.connect.SparkConnectService`. The field numbers are those of `base.proto`,
  * `relations.proto` and `expressions.proto` in Spark 4.
+ *
+ * `text`, `integer`, `double` and `nested` each encode one field, whose number is their first argument.
  */
 
 import { crc32 } from 'node:zlib'
@@ -93,12 +95,15 @@ export function executeRequest(
   operation: Operation,
   { sql, parameters = [] }: SqlStatement,
 ): Uint8Array {
+  // `pos_arguments` or `named_arguments` of the `SQL` relation.
   const values = Array.isArray(parameters)
     ? parameters.map((value) => nested(5, encodeExpression(value)))
     : Object.entries(parameters).map(([name, value]) =>
         nested(4, text(1, name), nested(2, encodeExpression(value))),
       )
+  // plan.root.sql.query
   const plan = nested(3, nested(1, nested(10, text(1, sql), concatFields(values))))
+  // request_options.reattach_options.reattachable
   const reattachable = nested(5, nested(1, integer(1, 1)))
   const { clientType, operationId } = operation
   return concatFields([
@@ -128,13 +133,16 @@ export const interruptRequest = (operation: Operation): Uint8Array =>
 
 export function parseResponse(message: Uint8Array): SparkResponse {
   const fields = parseFields(message)
+  // The fields are `arrow_batch` (2), `response_id` (13), `result_complete` (14) and `execution_progress` (18).
   const [batch] = fields.messages(2)
   const stages = fields.messages(18)[0]?.messages(1) ?? []
   const total = (field: number) => stages.reduce((sum, stage) => sum + stage.count(field), 0)
+  const tasks = total(2)
+  const completedTasks = total(3)
   return {
     responseId: fields.text(13),
     batch: batch && { rowCount: batch.count(1), data: batch.bytes(2) ?? new Uint8Array() },
-    percent: total(2) > 0 ? Math.min(100, (100 * total(3)) / total(2)) : undefined,
+    percent: tasks > 0 ? Math.min(100, (100 * completedTasks) / tasks) : undefined,
     isComplete: fields.bytes(14) !== undefined,
   }
 }
@@ -157,6 +165,7 @@ function encodeExpression(value: SqlParameter): Uint8Array {
   }
   if (classOf(value) === 'Uint8Array') return nested(1, nested(2, value as Uint8Array))
   if (classOf(value) !== 'Date') return nested(1, encodeLiteral(value, scalarType(value)))
+  // A timestamp, in microseconds.
   return nested(1, integer(17, BigInt((value as Date).getTime()) * 1_000n))
 }
 

@@ -116,9 +116,11 @@ export async function runQueryTask(
     storeRows(blocks, attempt, batches, counted)
   if (!query.writes) return store(engine.query(statement, options))
 
+  // The claim stays in the record unless an attempt is sure that it had no effect, and releases it.
   const isRepeat = await attempt.claim()
   if (isRepeat && !query.idempotent)
     throw unknownOutcomeError('the process that ran it crashed or lost its connection')
+  // Once the engine has answered, the statement has taken effect, even if storing its rows fails with `not-applied`.
   let hasRun = false
   async function* batches(): AsyncGenerator<readonly SqlRow[]> {
     for await (const rows of engine.query(statement, options)) {
@@ -132,10 +134,13 @@ export async function runQueryTask(
   } catch (cause) {
     const outcome = outcomeOf(cause)
     const hadNoEffect = !hasRun && outcome !== 'unknown'
-    if (hadNoEffect && !isRepeat) await attempt.release()
-    else if (!query.idempotent || outcome === 'invalid')
-      throw unknownOutcomeError(reasonOf(cause), cause)
-    throw cause
+    if (hadNoEffect && !isRepeat) {
+      await attempt.release()
+      throw cause
+    }
+    // This attempt or an earlier one may have had an effect, which an `invalid` error would deny.
+    const mayRetry = query.idempotent && outcome !== 'invalid'
+    throw mayRetry ? cause : unknownOutcomeError(reasonOf(cause), cause)
   }
 }
 

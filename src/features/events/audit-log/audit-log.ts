@@ -153,7 +153,12 @@ function createAuditLog(
   }
   const consequence = `so verify() of audit log "${name}" would not see the entry`
 
-  /** An entry cannot be deleted, so an unknown location is checked before it is inserted. */
+  /**
+   * Locks the head of the chain, and inserts the entry after it. It is synchronous if the transaction is.
+   *
+   * An entry cannot be deleted, so it must not go into another database than the node's. If the transaction's location
+   * is not known yet, `insert` stops and returns it. `check` then verifies it, and writes again with `isChecked`.
+   */
   function write(tx: Transaction, text: string, isChecked = false): void | Promise<void> {
     function* insert(dialect: SqlDialect): TransactionPart<LocatedWrite | undefined> {
       const { location, ...head } = yield* lockHead(dialect, path)
@@ -184,6 +189,7 @@ function createAuditLog(
       requireOpen()
       node.nameClaims?.assert('audit-log', name)
       const text = encodeEntry(entry)
+      // A replayed transaction has appended this entry before. The empty `join` gives a result of the right kind.
       const isRepeated = isReplay(tx)
       const run = () => (isRepeated ? join(tx, function* () {}) : write(tx, text))
       // After a failure the caller rolls back, so queued appends must not run outside the transaction.
@@ -244,7 +250,8 @@ async function verifyChain(
     if (row.number > highest) break // appended since the head was read
     const next = chain.verifyNext(reached, row)
     checkpoint = `${row.number}.${row.proof}`
-    if (next === undefined || (row.number === required && checkpoint !== atLeast)) return broken()
+    const contradictsCheckpoint = row.number === required && checkpoint !== atLeast
+    if (next === undefined || contradictsCheckpoint) return broken()
     reached = next
   }
   const endsAtHead = reached.number === head.number && reached.link === head.link

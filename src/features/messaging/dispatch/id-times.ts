@@ -1,6 +1,9 @@
 /**
  * When each id of a time window was seen. A window can hold millions, so an id is kept as a 96-bit hash in an
  * open-addressing table: 20 bytes a slot, outside the JavaScript heap. The hash is a stored format.
+ *
+ * Slots are found by linear probing, and their number is a power of two. None is freed singly, which would break a chain of
+ * probes: ids that have left the window stay until the table is rebuilt.
  */
 
 const slotsMin = 64

@@ -1,6 +1,9 @@
 /**
  * The relay's main loop. Of the processes that define an outbox on a database, the holder of a lease sends, and another takes over if it
  * crashes.
+ *
+ * The holder may meet rows for a destination that it does not define, as during a deploy. It then gives the lease up after
+ * a backoff, a handover, so that a process that defines the destination gets its turn.
  */
 
 import type { CommitStream } from '../../../core/ports/data/commit-stream.ts'
@@ -77,6 +80,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
     remoteTarget: remote?.target,
     wake: wakes.notify,
   })
+  /** The handovers in a row, since the relay last knew every destination. */
   let handovers = 0
   const unlisten = database.listen(path, wakes.notify)
   await runWithLease(node.runtime, {
@@ -94,6 +98,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   })
   unlisten()
 
+  /** Runs for one tenure of the lease, and ends with it or for a handover. */
   async function relayAsHolder(isHeld: () => boolean, resetBackoff: () => void): Promise<void> {
     const startMs = clock.monotonicMs()
     relay.onTakeover()
@@ -115,9 +120,12 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
     }
   }
 
+  /** Sends while there are rows, and otherwise waits for a notification or the next poll. It returns early for a handover. */
   async function relayWhile(isHeld: () => boolean, send: () => Promise<number>): Promise<void> {
     let handoverAtMs: number | undefined
-    for (let emptyPolls = 0; isHeld(); ) {
+    let emptyPolls = 0
+    while (isHeld()) {
+      // Cleared before the read, so that a notification during the read causes another.
       wakes.clear()
       relay.throwFailure()
       const rowCount = await send()

@@ -40,10 +40,13 @@ export function startStreamedRelay(options: StreamedRelayOptions): StreamedRelay
   const stopped = new AbortController()
   const { signal } = stopped
   const labels = { outbox: name }
+  /** The rows that the stream has reported, and that have not been sent yet. */
   let pendingSeqs: string[] = []
+  /** The stream is connected, and reports every commit from now on. */
   let isReady = false
   /** Every row that waits is in `pendingSeqs`, or will be reported. */
   let isComplete = false
+  /** When the next periodic scan is due. */
   let scanAtMs = 0
   let walBytes = 0
   let failures = 0
@@ -95,7 +98,8 @@ export function startStreamedRelay(options: StreamedRelayOptions): StreamedRelay
   return {
     async send() {
       const nowMs = runtime.clock.monotonicMs()
-      if (isComplete && nowMs < scanAtMs && !relay.hasRowsWaiting()) {
+      const trustsStream = isComplete && nowMs < scanAtMs && !relay.hasRowsWaiting()
+      if (trustsStream) {
         const batch = pendingSeqs.splice(0, batchMax)
         if (batch.length === 0) return 0
         const { rowCount, hasLeftRows } = await relay.send(isHeld, batch)
@@ -103,6 +107,8 @@ export function startStreamedRelay(options: StreamedRelayOptions): StreamedRelay
         observer.count('outboxStreamed', labels, rowCount)
         return batch.length
       }
+      // The scan finds all rows that were reported so far. `isComplete` is set before it, so that an overflow or a lost
+      // stream during the scan clears it again.
       pendingSeqs = []
       isComplete = isReady
       scanAtMs = nowMs + scanEveryMs

@@ -30,7 +30,9 @@ export class DeliveryBuffer {
   /** How many at the front of `waiting` came by `pushFront`. */
   #frontCount = 0
   #runningCalls = 0
+  /** The calls of `pauseUntil` that have not resolved. They are unrelated to an operator's pause of the queue. */
   #pauseCount = 0
+  /** A dispatch is scheduled for the end of this tick. */
   #isDeferred = false
   /** Runs while the rate limit allows no start. */
   #timer: Timer | undefined

@@ -83,6 +83,13 @@ export function createFunctionSender(
   }
 }
 
+/**
+ * Stores the half message, runs the work, and decides by how that ends:
+ *
+ * - It returns: the message is committed and sent.
+ * - It refuses: the message is rolled back, unless a check has committed it first.
+ * - It throws anything else: the effect is unknown, so the message stays undecided for `checkBack`.
+ */
 async function send(
   context: SenderContext,
   state: HalfState,
@@ -93,6 +100,7 @@ async function send(
   const { id } = state
   const startedMs = runtime.clock.monotonicMs()
   const key = prefix + (await storeHalfMessage(context, state, timeoutMs))
+  // `overdue` asks the work to stop, and `finished` ends the heartbeats that postpone the first check.
   const overdue = new AbortController()
   const finished = new AbortController()
   const timer = runtime.timers.schedule(timeoutMs, () => {
@@ -129,6 +137,7 @@ async function send(
   const committing = commit(context, key, state, mayBeChecked).finally(() => {
     isPending = false
   })
+  // The caller need not wait for a slow remote destination, once the record says that the work has returned.
   if (context.isRemote) {
     await awaitBriefly(context, committing)
     const isMarked = isPending && (await markCommitted(context, key, state))
@@ -152,7 +161,8 @@ async function markCommitted(
     const record = await records.get(decisionSpace, key)
     if (record === undefined) return false
     const document = decodeDocument(key, record.value)
-    if (document.status !== 'open' || document.epoch > 0) return false
+    const hasBeenClaimed = document.epoch > 0
+    if (document.status !== 'open' || hasBeenClaimed) return false
     const stamp = runtime.random.id('decision-stamp')
     const next = { ...document, stamp, state: { ...state, isCommitted: true } }
     return (await writeDocument({ runtime, records }, key, next, record.version, {})) !== undefined
@@ -177,7 +187,8 @@ async function postponeChecks(
       const record = await records.get(decisionSpace, key)
       if (record === undefined) return
       const { status, epoch } = decodeDocument(key, record.value)
-      if (status !== 'open' || epoch > 0) return
+      const hasBeenClaimed = epoch > 0
+      if (status !== 'open' || hasBeenClaimed) return
       await records.put({ space: decisionSpace, key, expected: record.version, dueInMs: timeoutMs })
     } catch (error) {
       if (finished.aborted) return
@@ -214,6 +225,7 @@ async function commit(
     if (!isDropped) return
     const fields = { name, id, decided: 'rollback', work: 'succeeded' }
     node.observer.event('halfMessageContradicted', fields)
+    // A check has dropped the message although the work succeeded. If it is unsent, a new half message must carry it.
     if (!isSent) await storeHalfMessage(context, { ...state, isCommitted: true }, 0)
   } catch (cause) {
     report(cause)
@@ -227,6 +239,10 @@ async function commit(
   }
 }
 
+/**
+ * Asks `checkBack` once about a half message that is due.
+ * @returns `undefined` if this check has not decided it.
+ */
 async function check(
   context: SenderContext,
   settings: CheckBackSettings,

@@ -4,6 +4,14 @@
  * A webhook that finds no slot goes back to the store, and only its key waits here. It is claimed again when its turn comes, so
  * a backlog drains at the receiver's present pace and holds no payload in memory. Its stored due time matters only if this
  * process ends or forgets it.
+ *
+ * Each known webhook has a `Turn`, which is in `#turns` and in exactly one set of its receiver:
+ *
+ * - In `blocked`, it waits for the circuit breaker. While the circuit is open, one turn at a time passes, after a pause.
+ * - In `admitted` with a `waiting` ticket, it is in line for a slot. It returns to `blocked` if the circuit opens.
+ * - In `admitted` with a `running` ticket, it has a slot until `leave`.
+ *
+ * Independently of that, the webhook is owned by this process or back in the store (`releasedEpoch`).
  */
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { FairQueue } from '../../../core/primitives/calls/fair-queue.ts'
@@ -30,7 +38,9 @@ interface Receiver {
   readonly blocked: Set<Turn>
   /** Attempts without an answer, in a row. */
   missedResponses: number
+  /** The monotonic time before which an open circuit lets nothing pass. */
   pausedUntilMs: number
+  /** Ends that pause, if a turn is waiting for it. */
   probeTimer: Timer | undefined
 }
 
@@ -106,6 +116,7 @@ export class ReceiverSlots {
     turn.releasedEpoch = epoch
     // A receiver keeps no more places than are left, so that there are always some for another.
     const hasRoom = backlogOf(turn.receiver) <= turnsMax - this.#turns.size
+    // The slot may have come while the webhook was being released.
     if (turn.ticket?.state === 'running') this.#resume(turn)
     else if (!hasRoom || this.#isClosed) this.leave(key)
   }
@@ -121,11 +132,15 @@ export class ReceiverSlots {
     this.#turns.delete(key)
     receiver.admitted.delete(turn)
     receiver.blocked.delete(turn)
-    if (end === 'answered') receiver.missedResponses = receiver.pausedUntilMs = 0
-    else if (end === 'unanswered') this.#countMissedResponse(receiver)
+    if (end === 'answered') {
+      // One response closes the circuit.
+      receiver.missedResponses = 0
+      receiver.pausedUntilMs = 0
+    } else if (end === 'unanswered') this.#countMissedResponse(receiver)
     if (ticket !== undefined) queue.leave(ticket, end === undefined ? 'untimed' : 'answered')
     this.#admit(receiver)
-    if (backlogOf(receiver) + receiver.missedResponses === 0) this.#forget(receiver)
+    const isIdleAndHealthy = backlogOf(receiver) === 0 && receiver.missedResponses === 0
+    if (isIdleAndHealthy) this.#forget(receiver)
   }
 
   /** Forgets the webhooks in line, which any process takes when they are due. */
@@ -138,6 +153,7 @@ export class ReceiverSlots {
     this.#large.close()
   }
 
+  /** The turn has a slot. If its webhook is in the store, this claims it, and frees the slot if that fails. */
   #resume(turn: Turn): void {
     const { key, releasedEpoch } = turn
     if (releasedEpoch === undefined) return
@@ -157,6 +173,7 @@ export class ReceiverSlots {
     const { clock, timers } = this.#runtime
     const isOpen = receiver.missedResponses >= missedResponsesMax
     for (const turn of receiver.blocked) {
+      // An open circuit lets one probe pass, and only when no other attempt is in line or in flight.
       if (isOpen && (receiver.admitted.size > 0 || this.#isClosed)) return
       const pauseMs = receiver.pausedUntilMs - clock.monotonicMs()
       if (isOpen && pauseMs > 0) {
@@ -181,6 +198,7 @@ export class ReceiverSlots {
     const doublings = receiver.missedResponses - missedResponsesMax
     if (doublings < 0) return
     receiver.pausedUntilMs = nowMs + Math.min(pauseMaxMs, pauseMinMs * 2 ** doublings)
+    // The circuit is open now, so the turns that have no slot yet leave the line.
     for (const turn of receiver.admitted) {
       if (turn.ticket?.state !== 'waiting') continue
       turn.queue.leave(turn.ticket)

@@ -34,6 +34,7 @@ export async function hostGossip(
   const { clock, timers, random } = node.runtime
   const changes = subscribers()
   const agreements = subscribers<GossipEvent>()
+  /** Backs `ready`: it is marked as applied when the first catch-up has ended, also by its timeout. */
   const first = desiredState(undefined)
   let ownAddress = ''
   let closing: Promise<void> | undefined
@@ -90,7 +91,8 @@ export async function hostGossip(
     })
     host.machine.phase = phase
     do {
-      isDone = !host.run((machine) => machine.call(samePhase))
+      const hasPeerToCall = host.run((machine) => machine.call(samePhase))
+      isDone = !hasPeerToCall
       if (!isDone) await wake.wait({ timeoutMs: Math.min(syncEveryMs, withinMs), signal })
     } while (!isDone && !signal?.aborted && clock.monotonicMs() < endMs)
     unsubscribe()
@@ -109,8 +111,8 @@ export async function hostGossip(
     first.close(new ClosedError(`the gossip "${name}" was stopped`))
     unpublish()
     const isAlone = host.peers.current().length + host.peers.namesakes().length === 1
-    if (!(await syncWithPeer('stopping', drainMs)) || (needsPeer && isAlone))
-      observer.event('gossipNotHandedOver', { name })
+    const isInTime = await syncWithPeer('stopping', drainMs)
+    if (!isInTime || (needsPeer && isAlone)) observer.event('gossipNotHandedOver', { name })
     await host.close()
   }
 

@@ -1,5 +1,9 @@
 /**
  * The snapshot as a part of a node: hosts the machine, and turns its events into answers and deadlines.
+ *
+ * `createSnapshotPart` checks the arguments, `createHostPart` runs the requests and the lifecycle, and `wrapCallbacks` keeps
+ * the errors of the user's functions away from the machine. A request has a number, under which it waits in `pending` for
+ * the machine's `done` event. A `take` that fails has changed nothing, but a `restore` may have reset some members.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'
@@ -138,6 +142,7 @@ export function createSnapshotPart<State, Message>(
 function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachine) {
   const { clock, timers } = node.runtime
   const restores = trackCalls(node, `the snapshot "${name}"`)
+  /** The end of the drain period, which `close` shares with `drain`. */
   let drainedAtMs = 0
   const pending: PendingRequests = new Map()
   const host = openOnce(() => open(node, name, machine, pending))
@@ -182,7 +187,8 @@ function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachi
     if (stopSignal.aborted) throw cancelled()
     if (pending.size >= requestsMax)
       throw new LimitExceededError(`${subject} was refused: ${requestsMax} are in progress`)
-    const number = ++requests
+    requests += 1
+    const number = requests
     const done = notifier(timers)
     let result: GlobalSnapshot | undefined
     pending.set(number, (snapshot) => {
@@ -215,6 +221,7 @@ function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachi
   }
 }
 
+/** Waits for the members that have not confirmed all messages and may still be running, and then closes the host. */
 async function drain(node: HoldfastNode, host: Host, drainMs: number): Promise<void> {
   const { clock, timers } = node.runtime
   const { machine, peers } = host

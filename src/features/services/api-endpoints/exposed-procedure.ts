@@ -1,5 +1,8 @@
 /**
  * A procedure that a gateway exposes. For every protocol, it authorizes the caller, validates the input and calls the service.
+ *
+ * The order in `call` matters: the origin and the token are checked before the input is validated, so that a caller without
+ * access learns nothing about the schema. What the gateway refuses by itself is a `Rejected` with its response.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'
@@ -119,6 +122,7 @@ interface ClientPart {
 /** The first lists of clients whose watch a health check has started. */
 const firstLists = new WeakMap<object, Promise<unknown>>()
 
+/** A client watches its service only from its first call. A health check starts that watch, and waits briefly for a list. */
 async function hasEndpoint(node: HoldfastNode, { source }: ClientPart = {}): Promise<boolean> {
   if (source === undefined) return false
   const isListed = (): boolean => source.endpoints().some(({ weight }) => weight > 0)
@@ -147,6 +151,9 @@ export function exposedProcedure(
   const { service, doors: protocols = ['http'], timeoutMs } = route
   const { input, output } = service.procedures[name] ?? {}
   const origins = new Set([...(route.origins ?? []), ...(route.cors ? route.cors.origins : [])])
+  /** The request headers that the route passes on to the service. */
+  const listed = route.headers?.map((header) => header.toLowerCase()) ?? []
+  const credentialNames = listed.filter(isCustomCredential).sort()
   // A process has one client of a service. If the program has defined it, its balancer and endpoints count.
   const findClient = () =>
     node.findPart('client', registeredName(service)) as ClientPart | undefined
@@ -154,6 +161,7 @@ export function exposedProcedure(
   if (method === undefined) {
     throw new ConfigurationError(`the client of "${service.name}" in this process lacks "${name}"`)
   }
+  /** On a public route, what separates this caller's idempotency keys from those of others. A random UUID needs no credentials for that. */
   function publicScope(exchange: HttpExchange, key: string): readonly string[] | undefined {
     const { address } = originOf(exchange, route.proxyHops)
     const { scope } = identifyCaller((name) => exchange.header(name), key, address)
@@ -163,8 +171,6 @@ export function exposedProcedure(
     // A list, so that it cannot equal the name of a verified caller.
     return [scope, ...credentials]
   }
-  const listed = route.headers?.map((header) => header.toLowerCase()) ?? []
-  const credentialNames = listed.filter(isCustomCredential).sort()
   function reportBug(error: unknown): void {
     node.observer.event('callFailed', {
       service: service.name,
@@ -181,6 +187,7 @@ export function exposedProcedure(
       throw new Rejected(problem(500, 'internal', 'not-applied'))
     }
   }
+  /** Reports a failure that is not the caller's fault, and throws it again. */
   function fail(exchange: HttpExchange, error: unknown): never {
     // The caller gets only a 500 for these, and no service has reported them.
     if (!isRejected(error) && !isHoldfastError(error)) reportBug(error)

@@ -71,12 +71,16 @@ function toProtoField(
   schema: JsonSchema,
   isRequired: boolean,
 ): ProtoField {
+  // JSON Schema writes a union as `anyOf`, or as a list of types.
   const choices = schema.anyOf ?? [schema.type ?? ''].flat().map((type) => ({ ...schema, type }))
   const [first = {}, ...others] = choices.filter(({ type }) => type !== 'null')
   const isNullable = choices.some(({ type }) => type === 'null')
   // A field cannot tell `null` from absent, nor a list either of them from empty; a Value can.
-  const only = others.length === 0 && (isRequired || !isNullable) ? first : {}
-  const isRepeated = only.type === 'array' && !only.prefixItems && !isNullable
+  const hasOwnType = others.length === 0 && (isRequired || !isNullable)
+  // The empty schema becomes a Value.
+  const only = hasOwnType ? first : {}
+  const isList = only.type === 'array' && !only.prefixItems
+  const isRepeated = isList && !isNullable
   const hash = Number.parseInt(sha256Hex(name).slice(0, 6), 16)
   const missing = isNullable ? 'null' : 'zero'
   return {

@@ -1,5 +1,11 @@
 /**
  * Serves TCC, sagas and messages: each request is one database transaction with a participant's marker in it.
+ *
+ * `execute` runs the transaction, `steps` picks the participant's operation, and `runFirstHandler` calls the user's `try` or
+ * `run`. The steps are generators, so that synchronous and asynchronous transactions share them.
+ *
+ * One request can take several transactions: after a conflict, after a `JoinPending`, and to store a refusal whose own
+ * transaction failed. `Progress` carries the joins and the refusal from one to the next.
  */
 
 import { InvalidArgumentError, isOwnRefusal, isRefusal } from '../../../core/errors/errors.ts'
@@ -58,6 +64,7 @@ function requireSuccess(result: unknown): void {
 /** What the transactions of one request share. */
 interface Progress {
   readonly joins: Joins
+  /** Once the handler has refused, later transactions store this and do not call it again. */
   refusal?: Error
 }
 
@@ -86,7 +93,9 @@ export function barrierExecutor(
         tx,
         join: joins.begin(),
       })
-      if (catchRejection(result, () => {})) throw notSynchronousError()
+      // Only a synchronous run passes a promise back without awaiting it.
+      const isPromise = catchRejection(result, () => {})
+      if (isPromise) throw notSynchronousError()
       requireSuccess(result)
       joins.end()
       if (joins.isPending()) {

@@ -1,5 +1,8 @@
 /**
  * Serves TCC, sagas and messages on a `sqliteDatabase`, where a handler returns the statements of one batch.
+ *
+ * A batch cannot call back, so the handler runs first, and its statements then commit together with the marker. If the
+ * marker shows a repeat, the statements are not run.
  */
 
 import {
@@ -65,6 +68,7 @@ export function batchExecutor(
     isMessage: boolean,
   ): Promise<Refusal | undefined> {
     const refusal = isRefusal(error) && !isMessage ? error : undefined
+    // An `apply` that cannot succeed stores the refusal, unless an earlier request has taken effect.
     const state = refusal ? await once.apply(database, id, unmet) : (await readMarker(id))?.state
     if (state === 'applied' || state === 'confirmed') return undefined
     if (refusal === undefined) throw error

@@ -1,5 +1,9 @@
 /**
  * The branches that a handler adds. Each is registered before it is called, so it always gets the decision.
+ *
+ * The handler may run again for one request, as when its database transaction is retried. A remote call cannot be rolled
+ * back with it, so the joins are remembered by position: the nth join of a later run gets the result of the first run's
+ * nth join. A run that joins other branches, or fewer, is an error.
  */
 import { InvalidArgumentError, refuse, UnavailableError } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
@@ -26,7 +30,9 @@ export interface Joins {
   end(): void
 }
 
+/** A branch's id is that of its parent and two more digits. */
 const joinsMax = 99
+/** The pause before a callee that has answered `ongoing` is asked again. */
 const ongoingMs = 100
 
 export async function registerBranch(
@@ -74,8 +80,10 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
   let succeeded = 0
   /** The joins of the handler's current run. */
   let count = 0
+  /** Between `begin` and `end`. */
   let isOpen = false
 
+  /** Registers a branch, and calls its first phase. The call is repeated while the callee is busy or has not finished. */
   async function add(
     remote: RemoteBranch,
     input: unknown,
@@ -85,7 +93,8 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
     const register = (more?: Record<string, string>) =>
       registerBranch(node, received, { ...fields, branch_id: branchId, ...more })
     await register()
-    for (let mayHaveApplied = false; ; ) {
+    let mayHaveApplied = false
+    for (;;) {
       const timeoutMs = Math.max(1, endMs - clock.monotonicMs())
       let pauseMs = ongoingMs
       try {
@@ -101,9 +110,10 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
         // Its rollback will be rejected too, and only Holdfast's coordinator, which sends an `id`, can be told why.
         if (status !== undefined && !mayHaveApplied && call.id)
           await register({ rejected_with: String(status) }).catch(() => {}) // the coordinator then reports the rollback's failure
-        mayHaveApplied ||= !isThrottled(error)
+        if (!isThrottled(error)) mayHaveApplied = true
         pauseMs = busyMsOf(error)
-        if (pauseMs === 0 || clock.monotonicMs() + pauseMs >= endMs) throw error
+        const isCalleeBusy = pauseMs !== 0
+        if (!isCalleeBusy || clock.monotonicMs() + pauseMs >= endMs) throw error
       }
       await sleep(timers, pauseMs, { signal })
     }

@@ -4,6 +4,8 @@
  *
  * A key normally costs two writes: one to claim it, and one for the response. Crashed attempts are reclaimed lazily, when a
  * caller finds its key in progress.
+ *
+ * A key's record is claimed while it has an `owner`, finished once it has an `answer`, and otherwise released.
  */
 
 import { CancelledError, isHoldfastError, type Refusal } from '../../../core/errors/errors.ts'
@@ -284,6 +286,7 @@ export class IdempotentKeys {
       const before = stored && decodeKey(key, stored.value)
       if (before !== undefined) requireSameRequest(key, keyRequest, before)
       if (before?.answer !== undefined) return { response: before.answer }
+      // An earlier claim of this call may have been written although it failed. No work runs under it, so it is replaced.
       const isOwn = before?.owner !== undefined && unanswered.includes(before.owner)
       if (before?.owner !== undefined && !isOwn) {
         const hasReclaimed = await this.#reclaimExpired()
@@ -302,6 +305,7 @@ export class IdempotentKeys {
         attemptId: before?.attemptId,
       }
       const sentMs = clock.monotonicMs()
+      // If the write throws, the owner stays in the list.
       unanswered.push(owner)
       const put = await putOrFind(this.#records, {
         space: keySpace,

@@ -81,6 +81,7 @@ export function registrationEndpoint(
   })
 }
 
+/** Validates the fields of a registration. The branch starts in doubt, because its first phase may run at any time after this. */
 function toBranch(
   { joins, steps }: RoundPlan,
   state: CommitState,
@@ -99,8 +100,9 @@ function toBranch(
     (step, index) => !step.isList && toBranchId(step.parent ?? index, step.item) === name,
   )
   const remote = own && steps[own.parent ?? state.steps.indexOf(own)]?.remote
-  if (protocol === 'xa' && own && remote && fields.url === remote.addressOf('xa', 'commit'))
-    return { ...branch, name: own.name }
+  const isStepItself =
+    protocol === 'xa' && remote && fields.url === remote.addressOf('xa', 'commit')
+  if (own && isStepItself) return { ...branch, name: own.name }
   const urlOf = (field: string) => toAllowedUrl(joins, field, fields[field])
   const urls =
     protocol === 'tcc'
@@ -125,6 +127,10 @@ function toAllowedUrl(joins: Joins, field: string, value: unknown): string {
   )
 }
 
+/**
+ * Adds the branch to the one request of the record that lists all registrations.
+ * @returns `undefined` for an exact repeat, which needs no write.
+ */
 function withBranch(
   document: DecisionDocument,
   state: CommitState,

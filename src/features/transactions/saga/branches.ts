@@ -3,6 +3,9 @@
  *
  * As for single steps, an intent is durable before its call. Compensation, parking and operator requests are left to the
  * executor, once no call is in flight.
+ *
+ * Each step has at most one task, which is a call or the backoff after one. Only the loop changes `state`, so the results
+ * of the branches cannot overwrite each other.
  */
 
 import { notifier } from '../../../core/runtime/notifier.ts'
@@ -76,6 +79,7 @@ export async function runBranches(
       if (state.parked === undefined) await ownership.save(state)
       execution.onSaved()
       for (const index of starting) call(index)
+      // No further call will start, so the backoffs need not run to their end.
       if (ready.length === 0 || shouldYield()) tasks.wake()
       const finished = await tasks.next()
       if (isLost(ownership)) throw ownership.stopped

@@ -4,6 +4,9 @@
  * - Only a refusal proves that an attempt had no effect, and only for that attempt.
  * - A step with an unknown outcome counts as done when the saga rolls back.
  * - The direction changes at most once, and only before the pivot.
+ *
+ * The pivot is the step after which there is no rollback, and is the `p` in `shape`. A step has `doubt` if one of its
+ * attempts may have taken effect without saying so. A step of `each` has a `batchSize`, and one state for each item.
  */
 
 import type { StepError } from '../steps/step-record.ts'
@@ -83,6 +86,7 @@ function mustUndo(planned: PlannedStep | undefined, step: StepState): boolean {
   return planned?.compensate !== undefined && mayHaveEffect(step)
 }
 
+/** Whether a rollback must count the step as done. For a step of `each`, whether that holds for any of its items. */
 export function mayHaveEffect(step: StepState): boolean {
   const { status, doubt } = step
   if (step.batchSize !== undefined)
@@ -97,6 +101,7 @@ export function nextBatch({ status, items = [], batchSize }: StepState): number[
   return (status === 'undoing' ? due.reverse() : due).slice(0, batchSize)
 }
 
+/** Whether the step has neither succeeded nor been skipped, and its compensation has not begun. */
 export function isOpen({ status }: StepState): boolean {
   return status === 'waiting' || status === 'running' || status === 'failed'
 }
@@ -183,6 +188,7 @@ export function startRollback(state: SagaState, cause: RollbackCause): SagaState
   return { ...state, direction: 'back', cause: state.cause ?? cause }
 }
 
+/** @param isTransient the failure can pass without an operator. */
 export function park(
   state: SagaState,
   step: string,

@@ -9,6 +9,7 @@ export type LockMode = 'shared' | 'exclusive'
 
 /** Waits for one lock at a time. */
 export interface Locker {
+  /** A greater number is a younger transaction. */
   readonly birth: number
   readonly held: Set<Lock>
 }
@@ -35,9 +36,12 @@ interface Request {
 }
 
 export function createLockTable(): LockTable {
+  /** Only the locks that have a holder. One that has waiters always has a holder too. */
   const locks = new Map<string, Lock>()
+  /** A request is here exactly while it is in the queue of its lock. */
   const waiting = new Map<Locker, Request>()
 
+  /** Grants requests from the head of the queue, until one must wait. */
   function grantNext(lock: Lock): void {
     for (let next = lock.queue[0]; next && blockers(next).length === 0; next = lock.queue[0]) {
       lock.queue.shift()
@@ -72,6 +76,7 @@ export function createLockTable(): LockTable {
         else lock.queue.unshift(request)
         waiting.set(locker, request)
         grantNext(lock)
+        // Only this wait is new, so every cycle passes through it. There can be several, if it waits for several holders.
         for (let cycle = findCycle(waiting, locker); cycle; cycle = findCycle(waiting, locker)) {
           const victim = cycle.reduce((a, b) => (b.birth > a.birth ? b : a))
           cancelWait(victim, 'the transaction was the victim of a deadlock')
@@ -92,12 +97,13 @@ export function createLockTable(): LockTable {
 function blockers(request: Request): Locker[] {
   const { locker, lock, mode } = request
   const holders = [...lock.holders]
-    .filter(([b, held]) => b !== locker && (mode === 'exclusive' || held === 'exclusive'))
-    .map(([b]) => b)
+    .filter(([holder, held]) => holder !== locker && (mode === 'exclusive' || held === 'exclusive'))
+    .map(([holder]) => holder)
   const before = lock.queue[lock.queue.indexOf(request) - 1]
   return before === undefined ? holders : [...holders, before.locker]
 }
 
+/** A depth-first search for a chain of waits that leads from `start` back to it. @returns the lockers on that chain. */
 function findCycle(waiting: ReadonlyMap<Locker, Request>, start: Locker): Locker[] | undefined {
   const seen = new Set<Locker>()
   function pathFrom(locker: Locker): Locker[] | undefined {
@@ -110,5 +116,6 @@ function findCycle(waiting: ReadonlyMap<Locker, Request>, start: Locker): Locker
     }
     return undefined
   }
+  // A locker that holds nothing has just joined the end of a queue, so nobody waits for it.
   return start.held.size === 0 ? undefined : pathFrom(start)
 }

@@ -76,6 +76,7 @@ function scheduler(table: Table, isSerializable: boolean): Scheduler {
       return {
         read(key) {
           reads.add(key)
+          // The first later commit that wrote the key has kept the value that this snapshot must see.
           const replaced = laterCommits().find(({ undo }) => undo.has(key))
           return (replaced?.undo ?? table).get(key)
         },
@@ -84,10 +85,13 @@ function scheduler(table: Table, isSerializable: boolean): Scheduler {
           if (concurrent.some(({ undo }) => overlap(writes, undo))) {
             throw new Conflict('another writer of the same key has committed first')
           }
+          // An antidependency leads from a reader to a concurrent writer of what it read. This commit is the middle of
+          // a pair if it has one in each direction, and the start of a pair if a commit that it missed has one too.
           const missed = concurrent.filter(({ undo }) => overlap(undo, reads))
           const readStale = missed.length > 0
           const isPivot = readStale && concurrent.some((other) => overlap(writes, other.reads))
-          if (isSerializable && (isPivot || missed.some((other) => other.readStale))) {
+          const startsPair = missed.some((other) => other.readStale)
+          if (isSerializable && (isPivot || startsPair)) {
             throw new Conflict('the commit could close a cycle of antidependencies')
           }
           const undo = new Map([...writes.keys()].map((key) => [key, table.get(key)]))
@@ -98,7 +102,8 @@ function scheduler(table: Table, isSerializable: boolean): Scheduler {
           snapshots.delete(snapshot)
           const [oldest] = snapshots
           const unused = oldest === undefined ? history.length : oldest.commits - horizon
-          horizon += history.splice(0, Math.max(unused, history.length - historyMax)).length
+          const dropped = history.splice(0, Math.max(unused, history.length - historyMax))
+          horizon += dropped.length
         },
       }
     },

@@ -1,6 +1,10 @@
 /**
  * The branches of a transaction whose definition this process lacks. Each is looked for in all databases that the process has,
  * because steps may have been renamed, reordered or moved since.
+ *
+ * A database is known to be a step's if it has a trace of the branch: the prepared transaction, or its marker. A step of
+ * the same name is trusted only to roll back a branch that may never have prepared. In all other cases the transaction is
+ * blocked and not guessed at, because a wrong database would acknowledge a branch that it never had.
  */
 
 import { ConfigurationError } from '../../../core/errors/errors.ts'
@@ -18,9 +22,11 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
   const local = state.steps.filter(isLocal)
   const keyOf = (step: BranchState) => key + branchSuffix(state, local.indexOf(step))
   const stores = plans.flatMap(({ protocol }) => protocol.stores?.() ?? [])
+  // The last resource is a database that does not prepare. Its local commit is the decision of the whole transaction.
   const hasLastResource = state.way === 'two-phase commit' && state.arbiter !== undefined
   const lastResource = hasLastResource ? local.at(-1) : undefined
 
+  /** Whether this database has a trace of the step's branch. */
   async function holds(store: StepStore, step: BranchState): Promise<boolean> {
     if (store.prepares) return hasTrace(store, keyOf(step))
     if (step === lastResource && (await store.read?.('identity')) === state.arbiter) return true
@@ -29,7 +35,7 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
     return (await store.read?.(isLast ? key : keyOf(step))) !== undefined
   }
 
-  /** A branch that never prepared has left no trace. */
+  /** The database of the step with this name in another version. It is for a branch that never prepared, and so left no trace. */
   function storeOfSameName({ name }: BranchState): StepStore | undefined {
     for (const plan of plans) {
       const position = plan.steps
@@ -49,6 +55,7 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
 
   /** Asks all databases at once. @param otherwise for a branch that none of them holds. */
   function locate(step: BranchState, otherwise?: StepStore): Promise<StepStore> {
+    // A rejection without a reason means "not here". One with a reason is a failure, after which nothing is certain.
     const searches = stores.map(async (store) =>
       (await holds(store, step)) ? store : Promise.reject(),
     )
@@ -59,9 +66,11 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
     })
   }
 
+  /** Has the databases decide: all of them in three-phase commit, or else the last resource. */
   async function propose(outcome: BranchOutcome): Promise<BranchOutcome> {
     if (lastResource === undefined)
       return agree(await Promise.all(local.map((step) => locate(step))), key, outcome)
+    // A note is written once. So this either rules out the commit, or returns the result that the commit has stored.
     const note = await (await locate(lastResource)).note(key, 'rolled-back')
     if (note === 'rolled-back') return note
     lastResource.result = embedText(node.encryption.decrypt(note, ['branch', key]))

@@ -1,5 +1,8 @@
 /**
  * What the databases themselves know about the outcome of a transaction.
+ *
+ * This is asked when the coordinator's log has no decision, or may have lost it. A branch that ends leaves a marker in
+ * its own database, and one marker of a commit proves that the whole transaction was decided so.
  */
 import { errorText } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
@@ -24,6 +27,7 @@ export async function hasCommitted(
   )
   const found = notes.filter((note) => note !== undefined)
   if (found.some((note) => note !== 'rolled-back' && note !== 'aborted')) return true
+  // All notes that are left say that it was rolled back.
   const isRolledBack = found.length > 0
   if (isRolledBack || failures.length === 0) return false
   if (await isRuledOut()) return false

@@ -4,6 +4,14 @@
  *
  * A message's first deliveries from the queue repeat its failure in the partition, without a call of the handler. So the queue
  * dead-letters it, or applies the backoff and counts on from there. A record marks a message that was redriven.
+ *
+ * The headers of a letter (`letter-format.ts`) tell which of three kinds it is:
+ *
+ * - A dead letter has failed for good in its partition. Its delivery is refused, unless it has a marker.
+ * - A retry has `retryHeader`. As many deliveries fail as it had attempts in the partition, and the next calls the handler.
+ * - A follower has 0 attempts. It is here only because an earlier message of its key is, and goes straight to the handler.
+ *
+ * A letter with a `Turn` holds back the later messages of its key until that turn is finished (`held-keys.ts`).
  */
 
 import {
@@ -69,6 +77,7 @@ export function createDeadQueue<Payload>({
     upgrade: [(payload: unknown) => payload],
   })
 
+  /** Shows a letter of the queue as the topic's message, with the number of calls that the handler has really had. */
   async function toDeadLetter(letter: DeadLetter): Promise<DeadLetter> {
     const { key, ...message } = await restore(originalStore, letter)
     const { headers } = letter
@@ -86,7 +95,8 @@ export function createDeadQueue<Payload>({
     const before = Number(headers[attemptsHeader] ?? 1)
     const isRetried = retryAfterMs !== undefined
     const isFollower = before === 0
-    if (isFollower || (isRetried && attempt > before)) return
+    const hasRepeatedAll = isRetried && attempt > before
+    if (isFollower || hasRepeatedAll) return
     const marker = await readMarker(node, label, id)
     if (!isRetried && marker === undefined) throw asReported(refuse(reason))
     if (isRetried && marker !== 'redriven')
@@ -201,8 +211,10 @@ export function createDeadQueue<Payload>({
         if (key !== undefined) heads.set(key, head)
         if (!(await isSelected(letter))) continue
         ids.add(head)
+        // A letter without attempts is only waiting behind its head.
         if (letter.attempts > 0) ids.add(letter.id)
       }
+      // The markers come first, or `repeatFailure` would refuse the letters again.
       for (const id of ids) await mark(node, label, id, 'redriven')
       return ids.size === 0 ? 0 : inner.redrive([...ids], rate)
     },
@@ -235,6 +247,7 @@ export function createDeadQueue<Payload>({
       // The queue knows neither the age of a message that is being retried, nor those that wait in records.
       const held = hasKeys && waiting === 0 ? [] : keys.list('', statsPagesMax)
       for await (const [, { last, done, sinceMs }] of held) {
+        // The first unfinished message of the key is in the queue, and has been counted.
         if (!hasKeys) waiting += last - done - 1
         oldestMs = Math.max(oldestMs, Math.round(node.runtime.clock.wallMs() - sinceMs))
       }

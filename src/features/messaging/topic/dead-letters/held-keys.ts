@@ -17,7 +17,9 @@ export interface Turn {
 /** The format of what is stored. */
 export interface KeyState {
   readonly v: 1
+  /** The last turn that was taken. */
   readonly last: number
+  /** The last turn that was finished. The key is held while this is below `last`. */
   readonly done: number
   /** Of the message with the last turn, which keeps that turn if it is read again. */
   readonly position: string
@@ -128,6 +130,7 @@ export class PartitionKeys {
   readonly #partition: number
   /** Includes every held key. `undefined` before the first listing, and while there are too many. */
   #candidates: Set<string> | undefined
+  /** While there are too many keys to remember, each is read singly, and a listing is tried again after this many reads. */
   #readsUntilListing = 0
 
   constructor(keys: HeldKeys, partition: number) {
@@ -135,6 +138,7 @@ export class PartitionKeys {
     this.#partition = partition
   }
 
+  /** Needs no read. `false` is certain, and `true` must be confirmed with `isHeld`. */
   mayBeHeld(key: string): boolean {
     const candidates = this.#candidates
     if (candidates === undefined) return true

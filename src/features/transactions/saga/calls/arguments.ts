@@ -44,6 +44,10 @@ export function buildArguments(
     : buildNestedArguments(execution, state, step, input, stepResults)
 }
 
+/**
+ * Passes the input down through the nested sagas around a step, from the outside in. What a schema has made of an input is
+ * kept under the path of its saga, so that every step and attempt sees the same value.
+ */
 async function buildNestedArguments(
   { plan, nested }: ArgumentSource,
   state: SagaState,
@@ -132,7 +136,8 @@ export function withEarlyInput(
     return state
   try {
     const value = derive(step, buildArguments(source, state, step, stored) as StepArguments)
-    if (catchRejection(value, () => {})) return state
+    const isPromise = catchRejection(value, () => {})
+    if (isPromise) return state
     const input = encodeDerived(step, value)
     if (recordBytes(input) > earlyInputLengthMax) return state
     return withStep(state, index, (progress) => ({ ...progress, input }))

@@ -1,6 +1,9 @@
 /**
  * Runs or compensates one batch of the items of an `each` step. Items follow the rules of steps, but one stored intent covers
  * the whole batch, because a write for each item would make the cost quadratic.
+ *
+ * Up to `concurrency` workers take the items from one iterator, and apply each result to the shared `state`. Nothing is
+ * written here: the executor stores `state` when the batch has ended, which `shouldStop` can bring about early.
  */
 import { recordBytes } from '../../../../core/values/json/embedded.ts'
 import type { PlannedStep } from '../definition.ts'
@@ -58,11 +61,13 @@ async function performBatch(
   const shared = shareOwner(ownership)
   const remaining = nextBatch(progress).values()
   let bytes = stateBytes(call.state)
+  /** Once positive, no further attempt starts, and the executor waits this long before the next batch. */
   let pauseMs = 0
   // `force` needs a record that shows a call in progress. Once it does, further ones cost no write.
   const mustSucceed = kind === 'undo' || step.kind === 'retriable'
   const ongoingLimit = mustSucceed && !isDeferred(call.state) ? 1 : ongoingMax
 
+  const hasTimedOut = (): boolean => applyTimeout(execution, call.state) !== call.state
   const shouldStop = (): boolean =>
     pauseMs > 0 ||
     state.parked !== undefined ||
@@ -70,8 +75,9 @@ async function performBatch(
     ownership.requests.length > 0 ||
     ownership.stopped !== undefined ||
     execution.isDraining() ||
-    applyTimeout(execution, call.state) !== call.state
+    hasTimedOut()
 
+  /** Makes attempts at one item until it is done or the batch must stop. */
   async function finishItem(owner: CallOwner, index: number): Promise<void> {
     const move = { ...call.move, index }
     let ongoing = 0
