@@ -187,7 +187,8 @@ export function logCases(from: Server, to: Server, records: Server): void {
     await after.send('b', 1, 300)
     await after.send('d', 120_000, 1)
     await after.node.start()
-    await until(() => results.length === 1 && attempts.length === 5)
+    // The subscriber's backoff moves too.
+    await until(() => results.length === 1 && attempts.length === 5, 80_000)
     expect(results).toEqual([4_320])
     expect(attempts).toEqual(['20/1/', '20/2/', '300/1/', '4000/1/', '1/1/'])
   })

@@ -95,5 +95,5 @@ export async function move(source: Side, target: Side, afterWrite?: () => Promis
 }
 
 export const range = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
-export const until = (check: () => unknown) =>
-  expect.poll(check, { interval: 10, timeout: 20_000 }).toBeTruthy()
+export const until = (check: () => unknown, timeout = 20_000) =>
+  expect.poll(check, { interval: 10, timeout }).toBeTruthy()
