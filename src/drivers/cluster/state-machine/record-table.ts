@@ -207,7 +207,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       if (sum > int64Max || sum < -int64Max) return undefined
       if (min !== undefined && sum < min) return undefined
       if (max !== undefined && sum > max) return undefined
-requireCapacity()
+      requireCapacity()
       const written = { key, value: String(sum), version: nextVersion() }
       storeRow(space, rowWith(written, row?.dueMs, row?.endsMs))
       if (id !== undefined) {
