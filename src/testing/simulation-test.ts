@@ -59,9 +59,9 @@ export function simulationTestWith(test: TestFunction): SimulationTest {
       const report = await simulate({ shrink: true, ...settings, ...selection.given }, scenario)
       const [failure] = report.failures
       if (failure !== undefined) throw await toTestError(failure, name, timelineFolder)
-      const required = selection.single
-        ? 0
-        : (options.countingMin ?? Math.ceil(selection.seeds / 2))
+      // Fixed faults may leave the scenario nothing to do in most seeds.
+      const defaultMin = options.plan === undefined ? Math.ceil(selection.seeds / 2) : 0
+      const required = selection.single ? 0 : (options.countingMin ?? defaultMin)
       expectClean(report, required, { undecidedMax: options.undecidedMax ?? 0 })
       if (!selection.single) expectReached(report, options.reachedMin ?? {})
     })
@@ -92,7 +92,8 @@ function selectSeeds(
   }
   const seeds = readInteger('HOLDFAST_SEEDS', 1) ?? options.seeds ?? 100
   const firstSeed = readInteger('HOLDFAST_FIRST_SEED', 0) ?? options.firstSeed ?? 1
-  return { seeds, single: options.plan !== undefined, given: { seeds, firstSeed } }
+  const isFixture = options.plan !== undefined && !Array.isArray(options.plan)
+  return { seeds, single: isFixture, given: { seeds, firstSeed } }
 }
 
 /** Builds an error that says what failed, how to replay it, and where its timeline is. */
@@ -101,9 +102,11 @@ async function toTestError(
   name: string,
   folder: string,
 ): Promise<SimulationError> {
+  // Both runners take a regular expression, which the shell gets in single quotes.
+  const pattern = name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&').replaceAll("'", "'\\''")
   const replay =
     `HOLDFAST_SEED=${failure.seed} and the same command\n` +
-    `  (this test alone: vitest run -t '${name}', or node --test --test-name-pattern '${name}')`
+    `  (this test alone: vitest run -t '${pattern}', or node --test --test-name-pattern '${pattern}')`
   const timelineNote = await writeTimeline(failure, name, folder)
   return new SimulationError(`${formatFailure(failure, replay)}\n${timelineNote}`, failure)
 }
@@ -134,7 +137,8 @@ function expectReached(
 ): void {
   for (const [label, share] of Object.entries(shares)) {
     const count = reached[label] ?? 0
-    const required = Math.max(1, Math.ceil(share * seeds))
+    // 0.28 * 25 is a little above 7.
+    const required = Math.max(1, Math.ceil(share * seeds - 1e-9))
     if (count >= required) continue
     throw new SimulationError(
       `only ${count} of ${seeds} seeds reached "${label}"; expected ${required}`,

@@ -26,11 +26,12 @@ afterEach(() => {
 async function run(
   scenario: Scenario,
   options: SimulationTestOptions,
+  name = 'all is well',
 ): Promise<{ timeout: number; error: unknown }> {
   let given: { timeout: number; body: () => Promise<void> } | undefined
   simulationTestWith((_name, { timeout }, body) => {
     given = { timeout, body }
-  })('all is well', { timelineFolder: folder, ...options }, scenario)
+  })(name, { timelineFolder: folder, ...options }, scenario)
   const error = await given?.body().then(
     () => undefined,
     (thrown: unknown) => thrown,
@@ -79,6 +80,27 @@ describe('a simulation as a test', () => {
     const [, file = ''] = message.match(/picture: (.*)/) ?? []
     expect(existsSync(file)).toBe(true)
     expect(readFileSync(file, 'utf8')).toContain('the seed is too large')
+  })
+
+  it('quotes the name in the command that replays it', async () => {
+    environment({})
+    const { error } = await run(fromFour, { seeds: 4 }, "a user's cart (2)")
+    expect(String(error)).toContain(String.raw`-t 'a user'\''s cart \(2\)'`)
+  })
+
+  it('passes if exactly the share of seeds has reached a label', async () => {
+    environment({})
+    const rare: Scenario = (world) => {
+      fine(world)
+      if (world.seed <= 7) world.reached('rare')
+    }
+    expect((await run(rare, { seeds: 25, reachedMin: { rare: 0.28 } })).error).toBeUndefined()
+  })
+
+  it('checks reachedMin also under a fixed list of faults', async () => {
+    environment({})
+    const { error } = await run(fine, { seeds: 4, plan: [], reachedMin: { odd: 0.1 } })
+    expect(String(error)).toContain('only 0 of 4 seeds reached "odd"')
   })
 
   it('HOLDFAST_SEED runs one seed alone, and asks nothing of many', async () => {

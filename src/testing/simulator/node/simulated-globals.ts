@@ -1,5 +1,6 @@
 /**
- * The globals for time and randomness, implemented on the runtime of one simulated process.
+ * The globals for time and randomness, implemented on the runtime of one simulated process. Unlike in Node, `setImmediate` is a
+ * timer of one millisecond, and `unref` has no effect.
  */
 import type { Timer } from '../../../core/runtime/clock.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
@@ -42,7 +43,9 @@ function timeGlobals(runtime: Runtime): Readonly<Record<string, Callable>> {
     const number = ++count
     const ms = Math.max(1, Number(delayMs) || 1)
     let timer: Timer
+    let isCleared = false
     const start = (): void => {
+      byNumber.set(number, self)
       timer = runtime.timers.schedule(ms, () => {
         if (repeats) start()
         else byNumber.delete(number)
@@ -55,10 +58,11 @@ function timeGlobals(runtime: Runtime): Readonly<Record<string, Callable>> {
       hasRef: () => true,
       refresh() {
         timer.cancel()
-        start()
+        if (!isCleared) start()
         return self
       },
       close() {
+        isCleared = true
         byNumber.delete(number)
         timer.cancel()
         return self
@@ -66,7 +70,6 @@ function timeGlobals(runtime: Runtime): Readonly<Record<string, Callable>> {
       [Symbol.toPrimitive]: () => number,
     }
     start()
-    byNumber.set(number, self)
     return self
   }
 
@@ -132,16 +135,19 @@ function randomGlobals({ random }: Runtime): Readonly<Record<string, Callable>> 
     new Uint8Array(buffer, byteOffset, byteLength).set(random.bytes('crypto', byteLength))
     return view
   }
-  const fillPart = (view: Uint8Array, offset: unknown, size: unknown): Uint8Array => {
-    const from = typeof offset === 'number' ? offset : 0
-    const length = typeof size === 'number' ? size : view.byteLength - from
+  /** `offset` and `size` count the elements of a typed array, and otherwise bytes. */
+  const fillPart = (target: unknown, offset: unknown, size: unknown): unknown => {
+    const view = ArrayBuffer.isView(target) ? target : new Uint8Array(target as ArrayBuffer)
+    const unit = (view as Partial<Uint8Array>).BYTES_PER_ELEMENT ?? 1
+    const from = typeof offset === 'number' ? offset * unit : 0
+    const length = typeof size === 'number' ? size * unit : view.byteLength - from
     fill(new Uint8Array(view.buffer, view.byteOffset + from, length))
-    return view
+    return target
   }
   return {
-    'crypto.randomFillSync()': (view, offset, size) => fillPart(view as Uint8Array, offset, size),
+    'crypto.randomFillSync()': fillPart,
     'crypto.randomFill()'(view, ...rest) {
-      const filled = fillPart(view as Uint8Array, rest[0], rest[1])
+      const filled = fillPart(view, rest[0], rest[1])
       queueMicrotask(() => void (rest.at(-1) as Callable)(null, filled))
       return undefined
     },
