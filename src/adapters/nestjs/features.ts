@@ -121,7 +121,9 @@ export function featureModule(
       async useFactory(features: Features, ...injected: never[]) {
         const factoryOptions = useFactory === undefined ? {} : await useFactory(...injected)
         requireFactoryOptions(kind, name, version, factoryOptions)
-        return features.define(kind, name, { ...options, ...factoryOptions })
+        // A factory's `version: undefined` must not erase the registered one.
+        const registered = 'version' in options && kind === 'workflow' && { version }
+        return features.define(kind, name, { ...options, ...factoryOptions, ...registered })
       },
     })
     if (kind !== 'workflow' || version < (newest.get(name) ?? 0)) continue

@@ -76,10 +76,13 @@ export function byteStream(
       return new Promise((resolve) => {
         const done = (): void => {
           socket.off('drain', done)
+          socket.off('finish', done)
           socket.off('close', done)
           resolve()
         }
         socket.on('drain', done)
+        // After `end`, Node emits `finish` in place of `drain`.
+        socket.on('finish', done)
         socket.on('close', done)
       })
     },
