@@ -1,6 +1,6 @@
 /**
- * `LeaseStore` on Redis. Operations on uncontended locks are batched into one call of a short script. Every other operation is
- * one script call.
+ * `LeaseStore` on Redis. Operations on uncontended locks are batched into one call of a short script. Any other operation is
+ * one script call, and one more each time that a fast path declines it.
  *
  * There are three families of script. Those for a single key (`fastLock…` and `handOverLockScript`) are fast paths,
  * which leave any other case to the next family. The lock scripts of `lease-scripts.ts` also keep the wait queue. Those

@@ -1,9 +1,22 @@
 /**
- * Compares what an update asked for with what readers would get.
+ * Compares what an update asked for with what readers would get, when no input reads back exactly as wanted (see `update.ts`).
  *
- * No input may read back exactly as wanted, because a schema may round, sort or derive members. That is harmless where the
- * user has changed them. `findDamage` looks for the two cases that are not: a change that is ignored, and an untouched member
- * that the schema converts a second time.
+ * An update has four values. Under a schema that turns cents into euros and derives `name` from `title`:
+ *
+ * | value | meaning | example |
+ * | --- | --- | --- |
+ * | an origin's `input` | what was stored | `{ price: 250, title: 'Soap' }` |
+ * | its `output`, and `given` | what the function of the update got | `{ price: 2.5, name: 'Soap' }` |
+ * | `changed` | what the function returned | `{ price: 2.5, name: 'Lye' }` |
+ * | `read` | what readers would get after the write | `{ price: 2.5, name: 'Soap' }` |
+ *
+ * `read` may differ from `changed` in a member that the user has changed, because a schema may round, sort or trim new values.
+ * `findDamage` looks for the two differences that are not acceptable, and the update is then refused:
+ * - `ignored`: a changed member reads back with its old value, as `name` does above.
+ * - `converted`: a member that the user left alone reads back with another value, such as `price: 0.025`.
+ *
+ * It does not notice a changed member that the schema converts, such as `price: 3` read as 0.03. That is the same as a `set` of that
+ * value. Equal values have the same `id` in their `Shape`.
  */
 import { type Origin, originsOfMember, strippedKeys } from './input-forms.ts'
 import { pairElements } from './pairing.ts'
@@ -32,11 +45,13 @@ export function countDifferences(wanted: Shape | undefined, read: Shape | undefi
 }
 
 export interface Comparison {
+  /** The stored value, before and after the schema. There are several after concurrent writes to replicas. */
   readonly origins: readonly Origin[]
   /** What the function of the update got. */
   readonly given: Shape | undefined
   /** What it returned. */
   readonly changed: Shape
+  /** What readers would get. */
   readonly read: Shape | undefined
 }
 
@@ -46,20 +61,27 @@ export interface Damage {
   readonly path: readonly unknown[]
 }
 
-/** What a write would do that the update did not ask for. */
+/** What a write would do that the update did not ask for. It descends to the first member that is damaged. */
 export function findDamage(comparison: Comparison): Damage | undefined {
   const { origins, given, changed, read } = comparison
-  if (given === undefined || read === undefined || changed.id === read.id) return undefined
-  // The stored form is kept. Its output may follow another member, as a total does.
-  if (origins.some(({ output }) => output.id === changed.id)) return undefined
-  if ([given, changed, read].every(isKeyed)) return findDamagedMember(comparison)
-  const isConverted = [given, changed, read].every(isSequence)
+  // A new member has no old value that could be converted again. One that the schema strips is not read at all.
+  if (given === undefined || read === undefined) return undefined
+  if (changed.id === read.id) return undefined
+  // An unchanged member with an origin is written in its stored form. If it still reads differently, the schema computes it from
+  // other members, as it does a total.
+  const keepsStoredForm = origins.some(({ output }) => output.id === changed.id)
+  if (keepsStoredForm) return undefined
+
+  const shapes = [given, changed, read]
+  if (shapes.every(isKeyed)) return findDamagedMember(comparison)
+  const isConverted = shapes.every(isSequence)
     ? hasConvertedElements(origins, given, changed, read)
     : changed.id === given.id
   return isConverted ? { kind: 'converted', path: [] } : undefined
 }
 
 function findDamagedMember({ origins, given, changed, read }: Comparison): Damage | undefined {
+  // A key that only the input has, such as `title`, may be the source of one that only the output has, such as `name`.
   const mayRename = origins.some((origin) => strippedKeys(origin).length > 0)
   for (const [key, member] of changed.members) {
     const inner = {
@@ -68,19 +90,27 @@ function findDamagedMember({ origins, given, changed, read }: Comparison): Damag
       changed: member,
       read: read?.members.get(key),
     }
-    if (inner.origins.length === 0) {
-      const hasOldValue = inner.given !== undefined && inner.given.id === inner.read?.id
-      if (mayRename && hasOldValue && member.id !== inner.given?.id)
-        return { kind: 'ignored', path: [key] }
+    const isStoredUnderKey = inner.origins.length > 0
+    if (isStoredUnderKey) {
+      const damage = findDamage(inner)
+      if (damage !== undefined) return { ...damage, path: [key, ...damage.path] }
       continue
     }
-    const damage = findDamage(inner)
-    if (damage !== undefined) return { ...damage, path: [key, ...damage.path] }
+    // The schema has added this member. A purely computed one may ignore a change, but a renamed one would lose it.
+    const wasChanged = member.id !== inner.given?.id
+    const readsAsBefore = inner.given !== undefined && inner.given.id === inner.read?.id
+    if (mayRename && wasChanged && readsAsBefore) return { kind: 'ignored', path: [key] }
   }
   return undefined
 }
 
-/** Each element that is read must be one that the update left alone, or stand for one that it added or edited. */
+/**
+ * A schema may sort or filter a list, so elements are counted instead of paired. Each element that is read must be one that the
+ * update left alone, or stand for one that it added or edited.
+ *
+ * Given `[2.5, 4]` and changed to `[2.5, 4, 7]`, one element is new. Reading `[2.5, 4, 0.07]` leaves one unexplained, which
+ * is that one. Reading `[0.025, 0.04, 0.07]` leaves three, so untouched elements were converted.
+ */
 function hasConvertedElements(
   origins: readonly Origin[],
   given: Shape,
@@ -92,7 +122,7 @@ function hasConvertedElements(
       .flatMap(({ input }) => [...input.members.values()])
       .flatMap((element) => [...element.members.keys()]),
   )
-  // Members that the schema adds, such as a rank, may change with the list.
+  // Only stored members identify an element. Those that the schema adds, such as a rank, may change with the list.
   const contentOf = (element: Shape): unknown =>
     isKeyed(element)
       ? [...element.members]
@@ -103,8 +133,9 @@ function hasConvertedElements(
       : element.id
   const contentsOf = (list: Shape): unknown[] => Array.from(list.members.values(), contentOf)
   const untouched = intersection(contentsOf(changed), contentsOf(given))
+  const addedOrEdited = changed.members.size - untouched.length
   const unexplained = read.members.size - intersection(contentsOf(read), untouched).length
-  return unexplained > changed.members.size - untouched.length
+  return unexplained > addedOrEdited
 }
 
 /** Of two multisets. */

@@ -1,6 +1,6 @@
 /**
- * The saga's state machine, as pure functions. `nextMove` picks the next action, and the others return the state after an
- * event. The events of attempts, takeovers and parking are in `progress/`. All follow three rules:
+ * The saga's state machine, as pure functions. `nextMove` picks the next action. The others answer questions about a state, or
+ * return the state after an event. The events of attempts, takeovers and parking are in `progress/`. All follow three rules:
  * - Only a refusal proves that an attempt had no effect, and only for that attempt.
  * - A step with an unknown outcome counts as done when the saga rolls back.
  * - The direction changes at most once, and only before the pivot.
@@ -152,6 +152,7 @@ export function withoutFailures({ failures: _, crashes: __, ...step }: StepState
 export function isInFlight({ status, undoAttempts, undoEnded, failed }: StepState): boolean {
   if (status !== 'undoing') return status === 'running'
   if (undoAttempts === undoEnded) return false
+  // Only the failures of compensations have a `phase`.
   const hasFailed = failed?.some(({ phase, attempt }) => phase && attempt === undoAttempts)
   return !hasFailed
 }
