@@ -1,5 +1,14 @@
 /**
  * What a session must know of a statement before routing: whether it is Holdfast's own, and whether it depends on its connection.
+ *
+ * Consecutive statements of one session can run on different real connections. A function that leaves state in its connection, or
+ * reads such state, has an *effect*, by which `connection-state.ts` chooses the connection. A statement may have one kind of
+ * effect:
+ *
+ *     SELECT pg_advisory_lock(1)                        'session lock'
+ *     SELECT pg_advisory_lock(id) FROM orders           refused: the table may need another connection than the lock
+ *     INSERT INTO orders VALUES (nextval('ids'), 7)     no effect: the call runs where the table is
+ *     INSERT INTO items VALUES (LAST_INSERT_ID(), 7)    'last value', the only effect that may occur with tables
  */
 
 import type { ShardSet } from '../map/shard-map.ts'
@@ -33,7 +42,7 @@ export interface StatementFacts {
   readonly isWrite: boolean
   /** How many values its parameters need. */
   readonly valueCount: number
-  /** How it depends on its connection, and the calls that do. */
+  /** How the statement depends on its connection. `calls` are the function calls that have this effect. */
   readonly effect: Effect | undefined
   readonly calls: readonly Call[]
   /** Whether it selects just the result of such a call. */
@@ -62,7 +71,10 @@ function isCommonTable(tree: SqlStatement, table: TableReference): boolean {
   return tree.with?.tables.some(({ name }) => name.name === table.name.name) ?? false
 }
 
-/** Kysely's migrator sets it in the statement that takes its lock. It ends with that transaction. */
+/**
+ * Recognizes `set_config('lock_timeout', …, true)`, which Kysely's migrator calls in the statement that takes its advisory lock.
+ * The setting ends with the transaction, so it does not count as a second effect.
+ */
 function isLocalLockTimeout(call: Call): boolean {
   const [name, , isLocal] = call.arguments.map(
     ({ expression }) => expression.kind === 'literal' && expression.value,
@@ -85,7 +97,7 @@ function findFacts({ tree, text, parameters }: ParsedStatement): StatementFacts 
       'Read the values, and pass them as parameters',
     )
   }
-  // These two run wherever the statement's tables are.
+  // `undefined` stands for an ordinary function. `nextval()` and `pg_notify()` can run wherever the tables of the statement are.
   const ignored = tables.length > 0 ? [undefined, 'next value', 'notification'] : [undefined]
   const locks = nodes.some((node) => node.kind === 'call' && effectOf(node)?.endsWith('lock'))
   const calls = nodes.filter(
@@ -107,6 +119,7 @@ function findFacts({ tree, text, parameters }: ParsedStatement): StatementFacts 
       'Call it in a SELECT of its own, without tables',
     )
   }
+  // Only the nodes of writes have the property `returning`. A locking read counts as a write.
   const isWrite = nodes.some((node) => 'returning' in node || ('locking' in node && node.locking))
   const isOnlyOutput =
     tree.kind === 'select' && tree.outputs.every(({ expression }) => expression === calls[0])
@@ -115,16 +128,25 @@ function findFacts({ tree, text, parameters }: ParsedStatement): StatementFacts 
 }
 
 const textAndComments = /'[^'\\]*(?:\\.[^'\\]*)*'|\/\*.*?\*\/|--[^\n]*/gs
+/** Captures a table or procedure of Holdfast after its keyword (group 1), or else a call of one of its functions (group 2). */
 const ownObject =
   /\b(?:(?:from|into|update|call)\s+(?:"[^"]+"\.|\w+\.)?(holdfast_\w+)(?![\w.])|(holdfast_\w+)\()/i
+/** The tables whose rows a resharding moves with their shard key. */
 const tableOfKey = /^holdfast_(effects|inbox|answer)$/
-/** On Postgres, the wait for a leased row. It must use the connection of the statement that tried to lock the row. */
+/**
+ * The statements with which Postgres waits for a leased row (see `core/sql/leased-row/postgres-locks.ts`). They must use the
+ * connection of the statement that tried to lock the row.
+ */
 const rowWait =
   /^(DO 'DECLARE saved text|SELECT 1 AS locked WHERE current_setting\('holdfast\.|SELECT pg_terminate_backend\(pid\) AS ended FROM pg_locks)/
 
 /**
- * Recognizes the statements with which Holdfast's features join a transaction. They are not parsed, because they have calls and
- * executable comments. A resharding moves the rows of some of their tables with the shard keys.
+ * Recognizes the statements with which Holdfast's features, such as the outbox, join a transaction of the pool. They have
+ * procedure calls and executable comments, which the pool would refuse, so patterns are used in place of the parser.
+ *
+ * A text qualifies if it is a single statement that names a `holdfast_` object and none of the sharded or broadcast tables. So
+ * `INSERT INTO holdfast_inbox …` qualifies, but `SELECT … FROM holdfast_inbox JOIN orders …` is routed like any other query.
+ * @returns the object's name, and in `followsKey` whether its rows can be stored in the database of the transaction's shard key.
  */
 export function findOwnTable(
   set: ShardSet,
@@ -138,7 +160,8 @@ export function findOwnTable(
   if (name === undefined || !/^\s*(select|insert|update|delete|call|with)\b[^;]*$/i.test(code))
     return undefined
   const userTables = [...set.logicalTables.keys(), ...set.tables.keys(), ...set.broadcast]
-  // Holdfast names a table only after a keyword, and a column of its own may have the name of a user's table.
+  // Each list runs from a keyword that introduces tables to the next clause or column list. Only these lists are searched,
+  // because a column of Holdfast may have the name of a user's table.
   const lists =
     code.match(
       /\b(?:from|join|into|update|using|table)\b.*?(?=\b(?:where|set|select|values)\b|\w \(|$)\w?/gis,

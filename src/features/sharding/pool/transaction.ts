@@ -1,6 +1,16 @@
 /**
- * A transaction of the pool. It begins in a database when a statement first needs that database, and repeats its settings and
- * savepoints there.
+ * A transaction of the pool. To the caller it is one transaction, but it consists of *parts* (`LocalTransaction`), one for each
+ * database that it uses. A part begins when a statement first needs its database, and then repeats the settings and savepoints
+ * that the transaction already has:
+ *
+ *     BEGIN; SET LOCAL statement_timeout = 500; SAVEPOINT a    no part is left open
+ *     UPDATE orders SET … WHERE user_id = 7                    in the database of 7: BEGIN, the setting, the savepoint, the UPDATE
+ *
+ * So every open part has every savepoint. The databases know a savepoint by its position, as `holdfast_pool_0` and so on.
+ *
+ * A *writer* is a part that has written or locked rows. The *subjects* of a transaction are the shard keys that it writes, and
+ * the two kinds of tables without a key. Only an atomic pool allows more than one subject: see `bind`. `commit/commit.ts` commits
+ * the parts.
  */
 import { ClosedError } from '../../../core/errors/errors.ts'
 import type { OpenBroadcast } from '../broadcast/source.ts'
@@ -35,20 +45,21 @@ export interface SessionState {
   interrupt?: (() => void) | undefined
 }
 
+/** The transaction's changes to broadcast tables. They are made in one database, the source: see `access/broadcast.ts`. */
 export interface PoolBroadcast {
-  /** In the source. */
+  /** The part in the source. */
   readonly local: LocalTransaction
   readonly open: OpenBroadcast
-  /** The events that the transaction's other parts have repeated, once they have the new version. */
+  /** The row events that the transaction's parts in the other databases have repeated so far. Absent until they first do so. */
   readonly shared?: {
     readonly firstId: string | undefined
     readonly lastId: string | undefined
     readonly count: number
     readonly hasCascaded: boolean
   }
-  /** Whether these are all. */
+  /** Whether `shared` is up to date. Each statement on broadcast tables resets it. */
   readonly isShared?: boolean
-  /** Ends it for a migration, which copies the tables itself. */
+  /** Ends the broadcast for a migration, which copies the tables itself. */
   verify(): Promise<void>
 }
 
@@ -62,18 +73,19 @@ interface Progress {
     readonly commandCount: number
     commit(inTwoPhases: () => Promise<void>): Promise<void>
   }
-  /** The key or kind of table that it is bound to, as messages name it. */
+  /** The transaction's first subject, as messages name it. */
   boundTo?: string | undefined
+  /** The shard keys that are fenced, which keeps their buckets from moving, by `keyText` and with the part that has the lock. */
   readonly keys: Map<string, { readonly key: CanonicalKey; readonly local: LocalTransaction }>
   readonly writers: Set<LocalTransaction>
   /** It wrote Holdfast's tables in the default database, which must then commit last. */
   hasOwnWrites?: boolean
   broadcast?: PoolBroadcast
-  /** With the local ones. */
+  /** The settings in effect, including those of SET LOCAL. */
   settings: Settings
-  /** What the session has after a commit. */
+  /** The settings that the session has after a commit, which leave out those of SET LOCAL. */
   sessionSettings: Settings
-  /** SET CONSTRAINTS. */
+  /** The SET CONSTRAINTS statements so far, which a new part repeats. */
   commands: readonly string[]
 }
 
@@ -111,7 +123,11 @@ export class PoolTransaction {
   lastWriter: LocalTransaction | undefined
   /** Holds its advisory locks. */
   lockHolder: LocalTransaction | undefined
-  /** The guard of the source may then have left the broadcast. On MySQL, no savepoint restores it. */
+  /**
+   * Set once the broadcast has been shared with other parts. The guard's variables in the source may then name shard keys, so
+   * each later statement of the broadcast sets them again. It is not in `Progress`, because on MySQL a rollback to a savepoint
+   * does not restore variables.
+   */
   hasSharedBroadcast = false
   readonly #savepoints: { name: string | undefined; readonly progress: Progress }[] = []
 
@@ -148,17 +164,20 @@ export class PoolTransaction {
     return [...this.locals.values()].find((local) => local.failure)?.failure
   }
 
-  /** Call it for one database at a time. */
+  /** Returns the part in this database, and begins it if there is none. Call it for one database at a time. */
   async localOf(shard: Shard): Promise<LocalTransaction> {
     const existing = this.locals.get(shard)
     if (existing) return existing
     const { context, first } = this
     const local = new LocalTransaction(context, shard, await this.#connect(shard))
     const router = context.open.current
+    // The view is taken before the part has a snapshot, so it cannot be newer than that. Any bucket of the database leads to it.
     local.view = router?.cachedViews([router.owners.lastIndexOf(shard.name)])?.[0]
     this.locals.set(shard, local)
     try {
       if (this.session.signal.aborted) throw new ClosedError('the connection is closed')
+      // In an atomic pool each part but the first begins as a branch that can be prepared. The first usually commits in one
+      // phase. It needs a branch only if it must commit last, and MySQL can prepare only what has begun as one.
       if (context.isAtomic && first && !this.characteristics.readOnly) {
         this.id ??= newTransactionId(context.set)
         const id = branchIdOf(this.id, this.locals.size, first.shard)
@@ -176,7 +195,10 @@ export class PoolTransaction {
     }
   }
 
-  /** The transaction of a single statement cannot write both Holdfast's tables and another database. */
+  /**
+   * Whether a first part in this database may have to commit after the others, because it can get rows of Holdfast's tables, such
+   * as jobs. The implicit transaction of a single statement cannot write both those tables and another database.
+   */
   #mayCommitLast({ name }: Shard): boolean {
     const { set, isAtomic, forMigrations } = this.context
     if (!isAtomic || forMigrations || this.characteristics.readOnly) return false
@@ -245,7 +267,12 @@ export class PoolTransaction {
     return !(await this.isolation()).startsWith('read ')
   }
 
-  /** @param subjects keys or kinds of tables. @throws {InvalidArgumentError} one transaction cannot have them all. */
+  /**
+   * Records what a statement uses. A second subject can be in another database, now or after a resharding, so it needs an atomic
+   * pool and an isolation level below SERIALIZABLE.
+   * @param subjects keys or kinds of tables, as messages name them.
+   * @throws {InvalidArgumentError} one transaction cannot have them all.
+   */
   async bind(subjects: readonly string[]): Promise<void> {
     const one = this.progress.boundTo ?? subjects[0]
     const other = subjects.find((subject) => subject !== one)
@@ -267,6 +294,9 @@ export class PoolTransaction {
     await this.limitLockWaits()
   }
 
+  /**
+   * Once the transaction has locks in two databases, it can be in a deadlock that neither sees, so its lock waits get a timeout.
+   */
   async limitLockWaits(): Promise<void> {
     const holders = new Set(this.progress.writers)
     if (this.lockHolder) holders.add(this.lockHolder)
@@ -298,7 +328,8 @@ export class PoolTransaction {
     if (action === 'release') return
     const { settings, sessionSettings } = isMysql ? this.progress : saved
     this.progress = { ...copyOf(saved), settings, sessionSettings }
-    if (isMysql) return // it keeps its locks
+    if (isMysql) return // its settings stay, and with them the limit on lock waits
+    // Postgres may have rolled back the `lock_timeout` of `limitLockWaits`, so the next call must set it again.
     for (const local of this.locals.values()) local.lockWaitMs = undefined
   }
 

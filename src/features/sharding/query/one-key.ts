@@ -1,6 +1,12 @@
 /**
  * A query of any shape runs in one database if each sharded table in it is confined to the same shard key: by a condition of its
  * own, or by a join or correlation with a table that is.
+ *
+ *     SELECT * FROM users u WHERE u.id = 7 AND EXISTS (SELECT 1 FROM orders o WHERE o.user_id = u.id)
+ *
+ * Here `u` is confined to the key 7 by its own condition, and `o` by its correlation with `u`. A table is *confined* if only its
+ * rows of that key can affect the result. The walk goes from the outermost query inwards, so a subquery can rely on the tables
+ * that enclose it, but not the reverse. The same walk replaces each logical table by its physical tables.
  */
 import type { AndNode, SelectQueryNode } from 'kysely'
 import type { Tables } from '../database/catalog.ts'
@@ -26,11 +32,14 @@ interface OneKeyRoute {
   readonly starred: readonly string[]
 }
 
+/** What the walk has collected from all queries so far. */
 interface Findings {
+  /** The keys that conditions name, by `keyText`. A second one makes the route fail. */
   readonly keys: Map<string, CanonicalKey>
   readonly starred: string[]
   /** The tables with table shards. */
   readonly split: string[]
+  /** Becomes false for good at the first sharded table that cannot be confined. */
   isConfined: boolean
 }
 
@@ -43,7 +52,9 @@ export function routeOneKey(tree: SelectQueryNode, context: Context): OneKeyRout
   return { query, keys: [...found.keys.values()], starred: found.starred }
 }
 
-/** A subquery or function is no source of its own. */
+/**
+ * A subquery or function after FROM counts as a table without a shard key. `visit` checks the tables of a subquery separately.
+ */
 function sourceOf(node: Node, tables: Tables): Source {
   const isDerived =
     is(node, 'AliasNode') && (is(node.node, 'SelectQueryNode') || is(node.node, 'FunctionNode'))
@@ -65,12 +76,15 @@ function visit(
   for (const { name, expression } of query.with?.expressions ?? []) {
     requireRead(expression)
     const table = name.table.table.identifier.name
+    // A common table expression that hides another name would make its references ambiguous here. Any other counts as a table
+    // without a shard key, and its body is visited like a subquery.
     if (tables.has(table) || router.set.tables.has(table)) found.isConfined = false
     else tables.set(table, [])
   }
   const context = { ...outer, tables }
   const nodes = [...(query.from?.froms ?? []), ...(query.joins ?? []).map(({ table }) => table)]
   const sources = nodes.map((node) => sourceOf(node, tables))
+  // An alias of this query hides the same alias of an enclosing one. Some engines ignore its case.
   const visible = enclosing.filter(
     ({ alias }) => !sources.some((own) => own.alias.toLowerCase() === alias.toLowerCase()),
   )
@@ -107,6 +121,9 @@ function confine(
   const confined = [...enclosing]
 
   function isConfined(source: Source): boolean {
+    // `own` is the position of the join that adds the source, and negative for a table after FROM. An outer join keeps all rows
+    // of its preserved side, so its ON cannot confine them. That leaves WHERE, the source's own join if it is inner or left, and
+    // each later join that is inner or right.
     const own = sources.indexOf(source) - firstJoined
     const condition = joins
       .filter(({ joinType }, at) =>
@@ -125,6 +142,7 @@ function confine(
     return true
   }
 
+  // A table that has been confined can confine others, in any order of the joins, so this repeats until no table is added.
   for (;;) {
     const open = sources.filter((source) => source.keys.length > 0 && !confined.includes(source))
     const next = open.find(isConfined)

@@ -1,5 +1,15 @@
 /**
  * One cache of the catalog for `query()` and the pool. Each database is read on its own, so one that is down delays nobody.
+ *
+ * A *reading* is what one database has answered about its tables, with the time of the request. The catalog is merged from the
+ * readings that are known, which need not be those of all databases. During a migration they can differ.
+ *
+ * Callers compare catalogs by identity, and plans are cached for each catalog object. So the object is replaced only if its
+ * content changes, or after `invalidate`.
+ *
+ * For example, a migration adds a column to `orders`. A `SELECT *` whose reading is older than `starFreshMs` reads the catalog
+ * again while it runs with the old columns. `withCatalog` then gets a new catalog object, drops the result, and repeats the
+ * query.
  */
 
 import { ClosedError, outcomeOf } from '../../../core/errors/errors.ts'
@@ -62,6 +72,8 @@ export async function withCatalog<Result>(
       if (current === assumed) return result
       catalog = current
     } catch (error) {
+      // A rejected statement may be due to a stale catalog, as after a column was dropped. It is repeated only if the catalog
+      // changes.
       if (outcomeOf(shardError('', error)) !== 'invalid') throw error
       // In a transaction that the error has aborted, this fails too.
       catalog = await cache.current(targets, 0).catch(() => assumed)
@@ -100,6 +112,10 @@ function reported<Result>(
 interface Reading {
   readonly text: string
   readonly atMs: number
+  /**
+   * Set once a call of `current` has begun to replace this reading. If that call fails, the flag stays, but only spares other
+   * calls their checks until the reading is twice as old as they allow.
+   */
   isChecking?: boolean
 }
 
@@ -112,6 +128,7 @@ function createCache({ set, owners }: Router): CatalogCache {
   let loading: Promise<QueryCatalog> | undefined
   let refreshAtMs = 0
 
+  /** Reads one database, and returns the catalog that results. @param atMs when the caller began its request. */
   async function read(
     shard: Shard,
     atMs: number,
@@ -119,12 +136,15 @@ function createCache({ set, owners }: Router): CatalogCache {
   ): Promise<QueryCatalog> {
     const into = known
     const text = factsText((await run(selectFacts(shard, tables))).rows)
+    // `invalidate` was called meanwhile, so the answer may be from before the change of the schema.
     if (into !== known) return read(shard, clock.monotonicMs(), run)
     const before = known.get(shard.name)
+    // Answers can arrive out of order, and an older one must not replace a newer one.
     if (catalog && before && before.atMs > atMs) return catalog
     known.set(shard.name, { text, atMs })
     if (catalog && before?.text === text) return catalog
-    // What the other databases had before this change is no longer evidence.
+    // This database's schema has changed, so the others have probably been migrated too. Their older readings are dropped, or the
+    // merged catalog would keep showing the old schema.
     if (before) {
       for (const [name, other] of known) if (other.atMs < atMs) known.delete(name)
     }
@@ -137,6 +157,9 @@ function createCache({ set, owners }: Router): CatalogCache {
     return catalog
   }
 
+  /**
+   * Reads all databases that own buckets, and resolves with the first answer. The later ones update the catalog as they arrive.
+   */
   function load(): Promise<QueryCatalog> {
     const nowMs = clock.monotonicMs()
     refreshAtMs = nowMs + refreshMs
@@ -149,6 +172,7 @@ function createCache({ set, owners }: Router): CatalogCache {
   }
 
   async function get(targets?: readonly ReadTarget[]): Promise<QueryCatalog> {
+    // The first read goes through the caller's connections, because its transaction may hold the last free one.
     if (!catalog && targets) {
       refreshAtMs = clock.monotonicMs() + refreshMs
       return current(targets, 0)
@@ -156,6 +180,7 @@ function createCache({ set, owners }: Router): CatalogCache {
     if (catalog && clock.monotonicMs() < refreshAtMs) return catalog
     loading ??= load()
     loading.catch(() => {}) // reported for each database
+    // An old catalog is returned at once, and the refresh continues in the background.
     return catalog ?? loading
   }
 

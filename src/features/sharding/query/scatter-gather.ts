@@ -1,5 +1,18 @@
 /**
  * Scatter-gather runs a query of Kysely on the shards that it needs, and merges their rows.
+ *
+ * `runQuery` tries three routes, from the cheapest:
+ *
+ * 1. Joins on the shard key, which need no catalog.
+ * 2. Joins along foreign keys, which the catalog lists.
+ * 3. A query of any shape, such as one with subqueries, if all its tables are confined to one shard key (`one-key.ts`).
+ *
+ * On the first two routes, a query of one key and one physical table for each source runs whole. So does a query whose keys are
+ * all in one database, unless its table shards get a query each. Otherwise `merge` splits it into a partial query for each
+ * database and a final query over their rows (`merging/split.ts`).
+ *
+ * The *anchor* is the first sharded table of a query. A *target* is a database to read. A *branch* is the query for one choice of
+ * physical tables, and the *union* is the alternative that reads them all at once (`physical.ts`).
  */
 import type { SelectQueryNode, ValueNode } from 'kysely'
 import { outcomeOf } from '../../../core/errors/errors.ts'
@@ -59,6 +72,7 @@ export function createScatterGather(router: Router, builder: Builder): Query {
   }
 
   function runRoute(route: Route, signal: AbortSignal | undefined): Promise<readonly Row[]> {
+    // Under a collation such a value can equal keys with other spellings, which can be in any shard.
     if (route.keys?.some((key) => dependsOnCollation(key, router.kinds)))
       return runRoute({ ...route, keys: undefined }, signal)
     const plan = planPhysical(route, router, dialect === 'postgres')
@@ -91,6 +105,7 @@ export function createScatterGather(router: Router, builder: Builder): Query {
     if (!(route instanceof Error)) return runRoute(route, signal)
     const confine = (catalog: QueryCatalog) => {
       const confined = routeOneKey(query, { router, tables, catalog })
+      // `route` is the error that says why the query cannot be scattered.
       if (confined === undefined) throw route
       return confined
     }
@@ -120,6 +135,7 @@ async function execute(attempt: Attempt): Promise<readonly Row[]> {
     .filter((table) => attempt.router.set.tableShards.has(table))
   if (plan.hasUnion) requireOrderInUnion(route.query, split, catalog)
   if (targets.length > 1) return merge(attempt, [union])
+  // One database has all these keys now. The check still applies, so that the query does not begin to fail after a resharding.
   if (spansKeys(route)) requireMergeable(route, catalog)
   const target = targets[0] as ReadTarget
   const query = plan.hasUnion ? groupDependents(route.query, route.sources, catalog) : route.query
@@ -135,8 +151,12 @@ async function merge(attempt: Attempt, branches: readonly Rewrite[]): Promise<re
   const { rowsMax } = set
   const { dialect } = (targets[0] as ReadTarget).view.shard
   const page = requireMergeable(route, catalog)
+  // In a left join from a broadcast table to the anchor, each database would return the rows that have no match there, so
+  // `planUnmatched` must choose one. That is not needed in a single database, or if WHERE names keys, which rejects those rows.
   const outer = route.keys?.length || targets.length === 1 ? undefined : outerAnchor(route)
   const keepsKeysTogether = branches.length === 1 || plan.keepsKeysTogether
+  // Rows with the same shard key are in one partial result, so a group by that key needs no merge. The key of a left-joined table
+  // is null for unmatched rows, which can be in any. It therefore counts only where nulls are ignored, as in count(DISTINCT).
   const inner = sources.filter((_, at) => route.query.joins?.[at - 1]?.joinType !== 'LeftJoin')
   const resolved = await withOneClock(resolveNames(route, catalog), targets)
   const split = splitQuery(route.query, resolved, {
@@ -157,6 +177,9 @@ async function merge(attempt: Attempt, branches: readonly Rewrite[]): Promise<re
     branchesOf: (view) =>
       branches.map((branch) => (query) => branch(restrictToHeld(view, { ...route, query }))),
   }
+  // A query that neither groups, sorts nor removes duplicates can skip the final query. The shards compute its outputs under
+  // their own names, and the page is cut here. It is still merged if it needs `planUnmatched`, has several branches on MySQL, or
+  // if physical tables differ in the type of a column (`retyped`).
   const isWhole =
     !outer && !route.query.groupBy && (branches.length === 1 || dialect.name === 'sqlite')
   if (split.isConcatenation && isWhole && catalog.retyped.size === 0) {
@@ -208,7 +231,11 @@ function outerAnchor({ query, sources, anchor }: Route): Route['anchor'] {
   return join?.joinType === 'LeftJoin' ? anchor : undefined
 }
 
-/** The query, without the rows of buckets that have not arrived yet, or have left. */
+/**
+ * The query, without the rows of buckets that have not arrived yet, or have left. During a resharding such rows are in two
+ * databases, and would be counted twice. A query of one key needs no filter, because it is sent only to the database that holds
+ * that key.
+ */
 function restrictToHeld(view: ShardView, route: Route): SelectQueryNode {
   const { query, sources, anchor } = route
   const meetsCopies = view.isMoving && route.keys?.length !== 1
@@ -220,6 +247,7 @@ function restrictToHeld(view: ShardView, route: Route): SelectQueryNode {
     select 1 from holdfast_shard_copied join holdfast_shard_bucket using (scope, bucket)
     where scope = ${scope} and shard_key = ${key} and state in ('arriving', 'left'))`
   if (!outerAnchor(route)) return andWhere(query, isHeld)
+  // In WHERE, the filter would drop a left row whose only matches are copies. In ON, that row stays as an unmatched one.
   const joins = (query.joins ?? []).map((join, at) => {
     const on = { kind: 'OnNode', on: raw`(${join.on?.on ?? '1 = 1'}) and ${isHeld}` } as const
     return sources[at + 1] === anchor ? { ...join, on } : join

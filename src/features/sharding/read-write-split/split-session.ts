@@ -1,6 +1,19 @@
 /**
  * One connection of a read-write split's pool. Reads borrow a connection of a replica. Everything else runs unchanged on the
  * primary, whose connection the session keeps while that has a transaction, a lock or other state.
+ *
+ * The session is in one of two states. Without `#held` it has no connection: a read may go to a replica, and the values of a SET
+ * are recorded in `#settings`, which are applied to each connection that it borrows. With `#held`, every statement runs on that
+ * connection:
+ *
+ *     SELECT …    on a replica
+ *     BEGIN       takes a connection of the primary, and keeps it
+ *     SELECT …    on that connection
+ *     COMMIT      restores the connection's settings, and returns it to its pool
+ *
+ * Between statements, `#held` is set only if it is in a transaction, is stateful, or has locks. Where the text leaves a doubt,
+ * the session keeps the connection, because returning it too early would pass its state to another caller. `statement-kind.ts`
+ * defines the kinds of statements.
  */
 import { ClosedError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { DatabaseSession } from '../../../core/ports/transaction.ts'
@@ -24,9 +37,12 @@ import { kindOf, kindOfCommand, type StatementKind } from './statement-kind.ts'
 import type { Views } from './views.ts'
 
 interface Held extends DatabaseSession<unknown> {
+  /** Undoes the session's settings. Absent until they have been applied. */
   restore?: () => Promise<unknown>
   isInTransaction: boolean
+  /** Whether it has state whose end the session cannot see, such as a temporary table. Once set, it is never cleared. */
   isStateful: boolean
+  /** The number of advisory locks that it has taken and not released. */
   locks: number
 }
 
@@ -69,6 +85,7 @@ export class SplitSession implements PoolSession {
     const kinds = statements?.map(kindOf) ?? [kindOfCommand(request.text)]
     if (kinds.includes('listen'))
       throw unsupportedSql('This pool delivers no notifications', "Use the primary's own pool")
+    // A text that the parser refuses goes to the primary, like every statement while a connection is held.
     if (this.#held === undefined && statements !== undefined) {
       if (kinds.every((kind) => kind === 'read' || kind === 'call'))
         return this.#read(request, String(kinds) === 'read' ? statements[0] : undefined)
@@ -93,7 +110,7 @@ export class SplitSession implements PoolSession {
     return sqlClients[this.#engine].send(connection, request)
   }
 
-  /** @param plain its only statement, if that calls no function which may write. */
+  /** @param plain the request's only statement, if that calls no function which may write. */
   #read(request: SqlRequest, plain: ParsedStatement | undefined): Promise<SqlResult> {
     const mayWrite = async (connection: unknown): Promise<boolean> =>
       !plain || (this.#engine === 'mysql' && this.#views.mayBeIn(plain, connection))
@@ -151,13 +168,18 @@ export class SplitSession implements PoolSession {
     })
   }
 
+  /** Runs a request on the primary's connection, and updates `held` from the kinds of its statements and from the result. */
   async #write(held: Held, request: SqlRequest, kinds: readonly StatementKind[]) {
     const isAlone = kinds.length === 1
+    // A SET that gets here is not recorded in `#settings`, so it stays in the connection. The result of a lock call can be read
+    // only if it is the only statement, so any other is assumed to hold its lock for good.
     const keepsState = kinds.some(
       (kind) => kind === 'stateful' || kind.endsWith('setting') || (kind === 'lock' && !isAlone),
     )
     const ends = kinds.lastIndexOf('end') > kinds.lastIndexOf('begin')
-    // A text of several statements can fail halfway, and a failed COMMIT ends its transaction too.
+    // These two assignments give the state for the case that the request fails. A text of several statements can fail halfway, so
+    // whatever it may begin counts as begun, and nothing as ended. A single statement that fails leaves no new state, but a
+    // failed COMMIT still ends its transaction.
     held.isStateful ||= keepsState && !isAlone
     held.isInTransaction = isAlone
       ? held.isInTransaction && !ends
@@ -172,11 +194,13 @@ export class SplitSession implements PoolSession {
         }
         throw error
       })
+    // The request has succeeded, so all its statements have taken effect.
     held.isStateful ||= keepsState
     held.isInTransaction = !ends && (held.isInTransaction || kinds.includes('begin'))
     if (this.#mayHideTransaction(held)) held.isInTransaction = showsTransaction(result)
     if (isAlone && (kinds[0] === 'lock' || kinds[0] === 'unlock')) {
       const [answer] = Object.values(sqlClients[this.#engine].rowsOf(result)[0] ?? {})
+      // A call that has not got or released its lock answers false, 0 or null. `pg_advisory_lock` answers with an empty value.
       if (!/^(f|false|0|null)$/.test(String(answer))) held.locks += kinds[0] === 'lock' ? 1 : -1
     }
     if (!held.isInTransaction && !held.isStateful && held.locks <= 0)
@@ -189,7 +213,9 @@ export class SplitSession implements PoolSession {
     return this.#engine === 'mysql' && !held.isInTransaction && !held.isStateful
   }
 
-  /** Sequelize asks for them after a write, when the connection is back in its pool. */
+  /**
+   * Sequelize sends SHOW WARNINGS after a write, when the connection is back in its pool. So they are read before it is released.
+   */
   async #keepWarnings({ tx }: Held, { options }: SqlRequest, result: SqlResult): Promise<void> {
     const count = Object(result)[0]?.warningStatus
     if (count === 0) this.#warnings = 'none'
@@ -200,6 +226,7 @@ export class SplitSession implements PoolSession {
     )
   }
 
+  /** Runs the work on the held connection, or on a new one. Afterwards it releases the connection unless the session needs it. */
   async #onPrimary(work: (held: Held) => Promise<SqlResult>): Promise<SqlResult> {
     const state = { isInTransaction: false, isStateful: false, locks: 0 }
     const held: Held = this.#held ?? { ...(await this.#reads.connect()), ...state }
@@ -210,6 +237,7 @@ export class SplitSession implements PoolSession {
       held.restore ??= await applySettings(this.#engine, held.tx, this.#settings)
       return await work(held)
     } catch (error) {
+      // A connection on which the server has rejected a statement is still usable. After any other error its state is unknown.
       isClean = outcomeOf(shardError('', error)) === 'invalid'
       throw error
     } finally {
@@ -217,6 +245,10 @@ export class SplitSession implements PoolSession {
     }
   }
 
+  /**
+   * A connection without state returns to its pool if it is clean and its settings can be restored, and is closed otherwise. One
+   * with state or locks is kept, unless it no longer answers after an error.
+   */
   async #releaseUnlessNeeded(held: Held, isClean: boolean): Promise<void> {
     if (held.isStateful && this.#held) this.#reads.pinned.add(this)
     if (!held.isStateful && held.locks <= 0)

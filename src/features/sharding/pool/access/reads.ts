@@ -1,6 +1,17 @@
 /**
- * Reads in a transaction. Its snapshots can be older than the router's views, so once a view has changed, the transaction reads
- * the holdings in its own snapshots. Exactly one of them must hold each bucket.
+ * Reads in a transaction of the pool, while a resharding may move buckets. A read must see the rows of each bucket exactly once.
+ *
+ * A *part* (`LocalTransaction`) is the transaction's work in one database. A *view* (`ShardView`) lists the buckets that one
+ * database holds at one version, so equal views are one object. The router has the newest views that it knows, but the snapshot
+ * of a part can be older than these. A read therefore takes one of two paths:
+ *
+ * 1. The parts agree with the router. The read uses the router's views, and confirms afterwards that they were still accurate.
+ * 2. They disagree. `readInSnapshots` asks each part which buckets its own snapshot holds.
+ *
+ * For example, a REPEATABLE READ transaction reads database A, and then bucket 5 moves from A to B. The router now names B, but
+ * the snapshot in A still holds the bucket, so the read uses A. If the transaction also has a snapshot in B from after the move,
+ * both hold the bucket and the read fails with `movedError`. It also fails if neither does. At READ COMMITTED it is repeated
+ * instead, because the next statement gets new snapshots.
  */
 
 import { createPause } from '../../database/fenced-transaction.ts'
@@ -29,6 +40,7 @@ const targetOf = (local: LocalTransaction, view = local.view as ShardView): Read
 const confirmAll = async (router: Router, views: readonly ShardView[]) =>
   (await Promise.all(views.map((view) => router.confirm(view)))).every(Boolean)
 
+/** Repeats the attempt until it gives a result or the time limit passes. Only the first attempt may use cached views. */
 async function withViews<Result>(
   router: Router,
   scope: Exclude<ReadScope, 'any'>,
@@ -49,7 +61,12 @@ async function withViews<Result>(
   throw keptMovingError(router)
 }
 
-/** The part in which broadcast tables are read, and queries without tables run. */
+/**
+ * Chooses the part for a statement that any database can answer. It prefers parts that are open, and skips a database that is
+ * down.
+ * @param isForBroadcast whether the statement reads broadcast tables. It then needs the source of the transaction's own
+ * broadcast, if there is one, and otherwise a database that owns buckets.
+ */
 export async function anyLocal(
   transaction: PoolTransaction,
   isForBroadcast = false,
@@ -77,6 +94,7 @@ export function readInTransaction(transaction: PoolTransaction, shared: Router):
       const local = await anyLocal(transaction, true)
       return work([targetOf(local, local.view ?? (await viewInSnapshot(local, [])))])
     }
+    // `holdBuckets` may roll back all parts, which is harmless only before the transaction has done anything.
     let isFirst = transaction.locals.size === 0
     return withViews(router, scope, async (views, buckets) => {
       if (isFirst) {
@@ -94,7 +112,9 @@ export function readInTransaction(transaction: PoolTransaction, shared: Router):
       const locals: LocalTransaction[] = []
       if (isCurrent()) for (const shard of shards) locals.push(await transaction.localOf(shard))
       await requireSerializable(transaction, scope)
+      // The check is repeated, because a part that has just begun may have got a newer view from the router.
       if (!isCurrent()) return readInSnapshots(transaction, views, buckets, work)
+      // With this mark, `fenceKeys` notices a later write to a key that has moved away from the snapshot that was read.
       for (const local of locals) local.hasReadShards = true
       const result = await work(locals.map((local) => targetOf(local)))
       return (await confirmAll(router, views)) ? { result } : undefined
@@ -116,7 +136,8 @@ async function requireSerializable(
 
 /**
  * REPEATABLE READ is the default on MySQL, where programs expect no serialization failure. So during a resharding, the first read
- * of a transaction keeps its buckets in place, as a write does.
+ * of a transaction takes shared locks that keep its buckets in place, as a write does.
+ * @returns `false` if the views are stale or a bucket is being handed over. The caller must then locate the buckets again.
  */
 async function holdBuckets(
   transaction: PoolTransaction,
@@ -133,6 +154,7 @@ async function holdBuckets(
     const closed = findClosed(own, await local.run(lockBucketsSql(shard, own)))
     for (const bucket of own) local.lockedBuckets.add(bucket)
     if (closed === undefined) continue
+    // MySQL releases a lock only with its transaction, and the lock would block the move that this read now waits for.
     for (const begun of [...transaction.locals.values()]) await transaction.discard(begun)
     await createPause(router).whileFrozen(shard, closed)
     return false
@@ -140,6 +162,10 @@ async function holdBuckets(
   return true
 }
 
+/**
+ * Sets `local.view` to the view that the part's own snapshot has, and returns it.
+ * @param known views that spare the query for the buckets if one has the same version.
+ */
 function viewInSnapshot(local: LocalTransaction, known: readonly ShardView[]): Promise<ShardView> {
   const { shard } = local
   const run: Shard['run'] = (statement) => local.use((tx) => shard.dialect.run(tx, statement))
@@ -158,6 +184,9 @@ function viewInSnapshot(local: LocalTransaction, known: readonly ShardView[]): P
   })
 }
 
+/**
+ * Reads each bucket from the one part whose snapshot holds it. It begins a new part only for a bucket that no open part holds.
+ */
 async function readInSnapshots<Result>(
   transaction: PoolTransaction,
   views: readonly ShardView[],
@@ -195,10 +224,13 @@ async function readInSnapshots<Result>(
 }
 
 /**
- * A write of MySQL sees the newest rows, and a read in its transaction does not. So this reads on other connections, except
- * where the transaction has written.
- * @param purpose `keys` reads both ways there, so a row can appear twice. `unique` reads like this on Postgres too if the
- * transaction keeps a snapshot.
+ * Reads the rows that a write would see. On MySQL a write sees the newest rows, but a plain read at REPEATABLE READ sees the
+ * snapshot. So this reads *beside* the transaction, on other connections. In a database where the transaction has written, it
+ * uses the transaction's own part, because no other connection sees those writes.
+ * @param purpose selects a variant:
+ * - `primary` does just that.
+ * - `keys` uses both connections where the transaction has written, so it misses no row, but a row can appear twice.
+ * - `unique` also reads beside a transaction of Postgres that keeps a snapshot, because a unique index ignores snapshots.
  */
 export function readNewest(
   transaction: PoolTransaction,
@@ -227,6 +259,7 @@ export function readNewest(
       const others = views.filter(
         (view) => purpose === 'keys' || !own.some((target) => target.view === view),
       )
+      // Buckets have come or gone since a writing part got its view, so its snapshot may not hold those that the router expects.
       const isStale = own.some(({ view }) => locals.get(view.shard)?.view !== view)
       if (isStale && purpose === 'primary')
         return { result: await readInTransaction(transaction, router)(scope, work) }

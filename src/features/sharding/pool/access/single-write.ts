@@ -1,6 +1,13 @@
 /**
- * One write outside a transaction, in one round trip. It carries a fence that fails unless the bucket is `owned`. Nothing is then
- * written, and the caller takes the ordinary path.
+ * A fast path for one write of one shard key outside a transaction. The ordinary path begins a transaction, fences the key,
+ * writes and commits. To *fence* is to take a shared lock on the row of the key's bucket and check its state, so that a
+ * resharding cannot move the bucket before the commit.
+ *
+ * Here the fence travels with the write in one round trip, and raises an error unless the bucket is `owned`. Nothing is then
+ * written, `trySingleWrite` returns `undefined`, and the caller takes the ordinary path. The same happens for a statement or
+ * connection that the fast path does not support.
+ *
+ * The fence also sets the variables of the *guard*, the triggers that refuse rows of other keys (see `guard/settings.ts`).
  */
 
 import { toHex } from '../../../../core/runtime/bytes.ts'
@@ -58,6 +65,8 @@ export async function trySingleWrite(
   })
   if (!connection) return undefined
   let isClean = true
+  // The connection must be released exactly once. If the session closes during the write, `interrupt` does that. If it has closed
+  // while this call waited for the connection, or stays open, the `finally` block does.
   const wasClosed = session.signal.aborted
   session.interrupt = () => connection.release(false)
   try {
@@ -74,7 +83,11 @@ export async function trySingleWrite(
 
 const postgresFences = new WeakMap<Shard, Prelude>()
 
-/** Its parameters are the scope, the bucket and the guard's values, so one plan serves all keys. */
+/**
+ * The statement that precedes the write in the pipeline. A plain SELECT cannot raise an error, so unless the bucket is owned it
+ * casts a sentence to an integer, which fails. Its parameters are the scope, the bucket and the guard's values, so one plan
+ * serves all keys.
+ */
 function postgresFence(shard: Shard, guard: readonly [Variable, string][]): Prelude {
   const known = postgresFences.get(shard)
   if (known) return known
@@ -91,6 +104,7 @@ function postgresFence(shard: Shard, guard: readonly [Variable, string][]): Prel
   return fence
 }
 
+/** An error of the fence means that nothing was written, unless the connection was lost, which leaves the outcome unknown. */
 async function toRefusal(error: unknown): Promise<undefined> {
   if (isConnectionLost(error)) throw error
 }
@@ -112,7 +126,10 @@ function pipelined(
   }
 }
 
-/** Routing has checked the keys of the rows. That leaves the user's triggers, and references that could lead to another key. */
+/**
+ * Whether an INSERT into this table must set the guard's variables. Routing has already checked the keys of the new rows. The
+ * guard is still needed if the user's triggers could write other rows, or if a foreign key could refer to a row of another key.
+ */
 function needsGuard(
   set: ShardSet,
   { triggered, foreignKeys }: QueryCatalog,
@@ -133,8 +150,16 @@ const embeddedLengthMax = 65_536
 const outOfRange = 1690
 
 /**
- * mysql2 cannot pipeline, so the fence becomes part of the first key of a plain INSERT, where it overflows unless the bucket is
- * owned. If it needs the guard, a second round trip clears the variables.
+ * mysql2 cannot pipeline, so the fence becomes part of the first shard key value of a plain INSERT:
+ *
+ *     INSERT INTO orders (user_id, cents) VALUES (7, 100)
+ *       → … VALUES (IF(~0 + (NOT ((SELECT state … LOCK IN SHARE MODE) <=> 'owned')), 7, NULL), 100)
+ *
+ * `~0` is the largest unsigned integer. If the bucket is owned, the sum adds 0 and IF gives the original value. Otherwise it adds
+ * 1, and the statement fails with the error `outOfRange`.
+ *
+ * Each variable of the guard is assigned in a term `- LENGTH(@variable := …)` after the sum, which leaves the condition true.
+ * These variables outlast the statement, so a second round trip clears them.
  */
 function embedded(
   { set, client, parser }: PoolContext,
@@ -155,6 +180,7 @@ function embedded(
   const state =
     'SELECT state FROM holdfast_shard_bucket WHERE scope = ? AND bucket = ? LOCK IN SHARE MODE'
   const part = (start: number, end?: number) => statement.text.slice(start, end)
+  // MySQL's parameters are positional, so the values of the fence go after those of the parameters before the cell.
   const position = statement.parameters.filter(({ start }) => start < cell.start).length
   const guard = needsGuard(set, catalog, table.name.name) ? guardValues(set, [key], true) : []
   const assignments = guard
@@ -174,12 +200,13 @@ function embedded(
   async function write(connection: unknown): Promise<SqlResult | undefined> {
     try {
       const result = await client.send(connection, fenced)
-      // The real pool has autocommit off.
+      // A transaction is open here only if the real pool has autocommit off.
       if (isInTransaction(result)) await client.send(connection, { text: 'COMMIT', values: [] })
       return result
     } catch (error) {
       if (!isConnectionLost(error)) await client.send(connection, { text: 'ROLLBACK', values: [] })
-      // MySQL counts the row of the fence in its messages, so the ordinary path gets the right one.
+      // A message such as "Data too long … at row 2" also counts the row that the fence has read. The ordinary path repeats such
+      // a write, and fails with the right row number.
       const { errno, sqlMessage } = Object(error)
       if (errno === outOfRange || / at row \d+$/.test(sqlMessage)) return undefined
       throw error

@@ -2,6 +2,16 @@
  * Advances the sequences of a target, so that the numbers of a moved key keep growing: past those of the source, and on Postgres
  * past the ids that have moved. AUTO_INCREMENT does this by itself. A sequence keeps its increment and offset. Numbers beyond a
  * large gap can be another shard's range, and are then not passed.
+ *
+ * The sequences of two shards can be kept apart in two ways, and both must survive a move:
+ *
+ * - By offset. The source counts 2, 4, … and is at 500. The target counts 1, 3, … and is at 101. The target is advanced by whole
+ *   increments to 499, so its next number is 501.
+ * - By range. The target counts from 1 and the source from 1,000,000,000, both in steps of 1. Following the source would make
+ *   both draw the same numbers. So a gap of `rangeMin` or more is taken for the start of another range, and the target stays.
+ *
+ * `followSequences` compares the sequences of the two databases, and `advanceSequences` compares those of one with its stored
+ * ids.
  */
 
 import { physicalDefinition, readObjects } from '../../check/catalog/catalog.ts'
@@ -15,7 +25,10 @@ import { rangeMin, readMariadbSequence, readUniqueness } from '../../guard/uniqu
 import type { Layout } from '../rows/row-sql.ts'
 import type { Side } from '../schema/schema.ts'
 
-/** Other sessions draw ids meanwhile, and `setval` must not put the sequence behind them. */
+/**
+ * How many increments `setval` jumps beyond its goal. Other sessions draw ids between the check of the sequence and the call of
+ * `setval`, which must not put the sequence behind those.
+ */
 const spareIds = 1_000n
 
 interface UsedSequence {
@@ -79,7 +92,10 @@ function* readPositions({ dialect }: Shard, names: readonly string[]): Steps<Pos
   }))
 }
 
-/** @returns the statement that moves `own` past `other`, unless that would enter the other's range. */
+/**
+ * @returns the statement that moves `own`, in the target, past `other`, in the source. The list is empty if that is not needed,
+ * would enter the other's range, or would exhaust the sequence.
+ */
 function catchUpSql(
   { dialect }: Shard,
   own: Position,
@@ -88,7 +104,9 @@ function catchUpSql(
 ): string[] {
   const { name, last, increment, end } = own
   const stepsTo = (value: bigint): bigint => (value - last) / increment
+  // Sequences with different offsets never draw the same number, so only those in step can depend on separate ranges.
   const isInStep = (other.last - last) % increment === 0n
+  // For a unique column, any large gap counts as a range, however it came about. For other sequences only a distant START does.
   const rangeStart = isUnique ? other.last : other.start
   const steps = stepsTo(other.last)
   const isOtherRange = isInStep && rangeStart - last >= rangeMin
@@ -99,8 +117,11 @@ function catchUpSql(
   if (steps <= 0n) return []
   const literal = textLiteral(dialect, name)
   const wanted = steps + spareIds
+  // `nextval` can never move a sequence back, so it is preferred for a short distance. It also serves if the role may not call
+  // `setval`, or if there is no room for the spare ids.
   if (steps <= spareIds || !own.maySet || wanted >= stepsTo(end))
     return [`SELECT count(nextval(${literal})) AS value FROM generate_series(1, ${steps})`]
+  // The WHERE skips `setval` if other sessions have reached the goal since the position was read.
   const goal = last + steps * increment
   return [
     `SELECT setval(${literal}, ${last + wanted * increment}) AS value WHERE nextval(${literal}) ${increment > 0n ? '<' : '>'} ${goal}`,
@@ -150,12 +171,14 @@ export function* advanceSequences({ shard, schema }: Side): Steps<void> {
   const { quote } = shard.dialect
   const literal = (name: string): string => `'${name.replaceAll("'", "''")}'`
   const usable = schema.sequences.filter(({ mayDraw }) => mayDraw)
+  // Drawing a number gives the position of each sequence. An empty table gives no row, and so drops out.
   const drawn = yield* queryEach(
     usable.map(
       ({ name, table }) =>
         `SELECT nextval(${literal(name)})::text AS id FROM ${quote(table)} LIMIT 1`,
     ),
   )
+  // One entry for each column. `position` stays the drawn number, and `highest` rises to the largest id in the sequence's range.
   const used = usable.flatMap((sequence, at) =>
     (drawn[at] ?? []).map(({ id }) => ({
       ...sequence,
@@ -182,6 +205,7 @@ export function* advanceSequences({ shard, schema }: Side): Steps<void> {
     for (const [at, one] of used.entries())
       one.highest = BigInt(String(found[at]?.[0]?.id ?? one.highest))
   }
+  // Of the columns that share a sequence, the one with the highest id decides.
   const behind = used.filter(
     ({ name, position, highest }) => highest > position && highest === highestOf(name),
   )

@@ -2,6 +2,20 @@
  * Copies a key whose rows fill more than a page, chunk by chunk. Where the target has rows already, the two compare checksums, and
  * only differing rows are written. The chunks come from different snapshots, so a pass is exact only together with the writes that
  * were logged meanwhile.
+ *
+ * A *page* is the limit on the rows that the mover holds at once (`row-steps.ts`). A *chunk* is a range of the key's rows in one
+ * table, in the order of a *cursor*, such as the primary key. A *pass* visits the tables with parents first, and handles each
+ * chunk in one of three ways:
+ *
+ * - Append: the target has no rows in the range, so they are inserted in bulk. This is the usual case in the first copy.
+ * - Compare: both sides compute a fingerprint of the range. If these are equal, no row is transferred.
+ * - Repair: the fingerprints differ or the append has failed. The rows are compared by id, and those that differ are copied.
+ *
+ * For example, an attempt is interrupted after the ids 1 to 40,000 of 100,000. The next one compares chunks up to 40,000, finds
+ * the following range empty in the target, and appends from there.
+ *
+ * A table without a cursor is compared and replaced as a whole (`passWhole`). The caller is `synchronizeLargeKey` in
+ * `row-copy.ts`.
  */
 
 import { outcomeOf } from '../../../../core/errors/errors.ts'
@@ -46,7 +60,10 @@ import {
 } from './row-steps.ts'
 import { countRows, forgetTotals } from './row-totals.ts'
 
-/** `drop` only deletes the rows that the source does not have. */
+/**
+ * `copy` makes the target equal to the source. `drop` copies nothing, and only deletes the rows that the source lacks or has
+ * changed.
+ */
 type Mode = 'drop' | 'copy'
 
 /** One pass over the rows that the key has in one table. */
@@ -74,7 +91,10 @@ interface KnownChunk {
 
 type Chunk = NewChunk | KnownChunk
 
-/** A text that is the same on both sides if their rows are. On SQLite the rows themselves cost less than their hashes. */
+/**
+ * A text that is the same on both sides if their rows are. On SQLite the rows themselves cost less than their hashes.
+ * @param except rows to leave out. SQLite does not support it.
+ */
 function* fingerprint(
   { shard: { dialect, name } }: Side,
   chunk: Selection,
@@ -113,7 +133,7 @@ async function deleteAtTarget({ copy, table, key }: Pass, selection: Selection):
   await repeatThrottled(copy.throttle, () => write(target, page))
 }
 
-/** Copies the rows that differ. @returns whether there were any. */
+/** Copies the rows that differ, or in the mode `drop` deletes them from the target. @returns whether it has copied any. */
 async function repairChunk(
   pass: Pass,
   cursor: readonly Field[],
@@ -137,6 +157,7 @@ async function repairChunk(
   await walkChunks(source, whole, cursor, readSource, async ({ chunk, expected }) => {
     // The target may have far more rows in this range than this process should hold.
     const targetPages = await read(target, measure(dialect, [chunk]))
+    // The target's rows in an oversized range are deleted unread, and copied afresh. A single row may be larger than a page.
     const isOversized = targetPages > 2 && expected.size !== 1
     if (isOversized) await deleteAtTarget(pass, chunk)
     const present = await read(target, readById(chunk))
@@ -179,7 +200,16 @@ async function append(pass: Pass, chunk: Selection, rows: ChunkRows): Promise<bo
   }
 }
 
-/** A pass over a table with a primary key. It reads each chunk from the source while the target works on the one before. */
+/**
+ * A pass over a table with a primary key. It reads each chunk from the source while the target works on the one before.
+ *
+ * `#isAppending` decides whether a chunk is read as rows or as a fingerprint. It is only a guess: an append checks again that its
+ * range is empty, and a comparison that finds an empty range appends.
+ *
+ * Rows that were read ahead can become outdated. A repair applies logged writes from any part of the table, and removes them from
+ * the log. If the older rows were appended afterwards, they could bring back a row that such a write has deleted, and the log
+ * would no longer correct that. So after any transfer but a plain append or an equal fingerprint, the rows are read again.
+ */
 class CursorPass {
   readonly #pass: Pass
   readonly #cursor: readonly Field[]
@@ -228,14 +258,15 @@ class CursorPass {
   *#readChunk(selection: Selection): Steps<Chunk> {
     const { copy, mode, key, table } = this.#pass
     if (this.#isAppending) return { selection, rows: yield* readChunkRows(copy, selection) }
-    // Every chunk of a busy key would differ in these rows.
+    // Rows that the log names are left out, because the catch-up copies them anyway. Every chunk of a busy key would differ in
+    // them.
     const skipsLogged = mode === 'copy' && copy.source.shard.dialect.name !== 'sqlite'
     const logged = skipsLogged ? yield* selectLoggedRows(copy, key, table) : undefined
     const text = yield* fingerprint(copy.source, selection, this.#cursor, logged)
     return { selection, logged, fingerprint: text }
   }
 
-  /** @returns `false` if the target has got newer rows, which a chunk that was read ahead could overwrite. */
+  /** @returns whether the rows of a chunk that was read ahead are still valid, which they may not be after a repair. */
   #transfer(chunk: Chunk): Promise<boolean> {
     return 'rows' in chunk ? this.#append(chunk) : this.#compare(chunk)
   }
@@ -378,6 +409,7 @@ export async function copyLargeKey(copy: CopyContext, key: string): Promise<stri
   }
   // An outdated row in a later chunk can hold a unique value that an earlier row has now.
   try {
+    // If enforced foreign keys forbid deleting single rows, all copies of the key are deleted, and the copy begins afresh.
     await passOverKey(copy, key, 'drop')
   } catch (error) {
     if (!(error instanceof TooManyRowsError)) throw error

@@ -1,5 +1,15 @@
 /**
- * Finds the conditions that hold wherever an expression of WHERE or ON is true.
+ * Finds the conditions that hold wherever an expression of WHERE or ON is true. `model.ts` defines them, and `proof.ts` uses
+ * them.
+ *
+ *     a = 7, a IN (7, 8), a = ANY($1)    `bound`: the column has one of these values
+ *     a = b                              `equal`, if both columns compare in the same way (have one domain)
+ *     x AND y                            the conditions of both
+ *     x OR y                             `or`, with the conditions of each branch
+ *     EXISTS (SELECT …)                  `exists`: the subquery's FROM and WHERE have a row, unless it aggregates
+ *     a IN (SELECT b …)                  `exists`, and the subquery's own region gets `a` = `b`
+ *
+ * Any other expression gives no condition. That is always safe, because a condition can only exclude shards.
  */
 import { lazyList } from '../../sql/list.ts'
 import type { Expression, Insert, Operation } from '../../sql/syntax/tree.ts'
@@ -33,6 +43,10 @@ export function equality(left: Term | undefined, right: Term | undefined): Condi
   return isComparable ? [{ kind: 'equal', left, right }] : []
 }
 
+/**
+ * The conditions of `tested IN (list)`. Row values are taken column by column, so `(a, b) IN ((1, 2), (3, 4))` bounds `a` to 1
+ * and 3, and `b` to 2 and 4. That allows more pairs than the list has, which is safe.
+ */
 function among({ terms }: Resolved, tested: Expression, list: readonly Expression[]): Condition[] {
   const fields = fieldsOf(tested)
   const rows = list.map(fieldsOf)
@@ -55,11 +69,16 @@ function semiJoin({ terms, subqueries }: Resolved, { operator, operands }: Opera
   return { query, pairs }
 }
 
+/** A NOT NULL column can still be null through an outer join, unless the region lies within that of its table. */
 function isNeverNull(term: Term | undefined, region: Region | undefined): boolean {
   return term?.isNotNull === true && !!term.source && isWithin(region, term.source.region)
 }
 
-/** NOT IN depends only on the equal rows of its subquery if neither side can be null. */
+/**
+ * Handles each `a IN (SELECT b …)` below an operator such as NOT, where the result also matters if it is false or null. A null on
+ * either side makes the result depend on rows that are not equal: one null `b` makes NOT IN reject every row. So the subquery is
+ * narrowed to `a` = `b` only if neither can be null. The enclosing region learns nothing.
+ */
 function correlateNegated(resolved: Resolved, node: Expression, region: Region): void {
   if (node.kind !== 'operation') return
   const { query, pairs = [] } = semiJoin(resolved, node) ?? {}
@@ -70,7 +89,10 @@ function correlateNegated(resolved: Resolved, node: Expression, region: Region):
   for (const operand of node.operands) correlateNegated(resolved, operand, region)
 }
 
-/** Also tells each subquery of an IN which of its rows matter. */
+/**
+ * Returns the conditions for the caller to add to `region`. As a side effect, it adds conditions to the regions of subqueries
+ * after IN, which say that only their rows with an equal value matter.
+ */
 export function conditionsOf(resolved: Resolved, node: Expression, region: Region): Condition[] {
   if (node.kind !== 'operation') return []
   const [first, ...rest] = node.operands
@@ -88,6 +110,7 @@ export function conditionsOf(resolved: Resolved, node: Expression, region: Regio
     case 'or':
       return [{ kind: 'or', branches: branches() }]
     case '=':
+      // The column can be on either side.
       return [...among(resolved, first, rest), ...among(resolved, rest[0] ?? first, [first])]
     case 'in':
       return among(resolved, first, rest)
@@ -113,7 +136,10 @@ export function insertedColumns({ catalog, fold }: Schema, { columns, table }: I
     .map(({ name }) => fold(name))
 }
 
-/** The keys that RETURNING gives. An upsert that meets a row with other keys is refused. */
+/**
+ * Bounds the key columns of the table of an INSERT to the values in its rows, which are the keys that RETURNING sees. That also
+ * holds for an upsert, because one that meets a row with other keys is refused.
+ */
 export function insertedKeys(
   schema: Schema,
   insert: Insert,

@@ -4,15 +4,23 @@
  *
  *     VALUES (1, 'a', now()), (2, 'b', now()), (3, NULL, now()), (4, 'd', now()), (5, 'e', now())
  *       → VALUES (1, 'a', now()), (3, NULL, now()), (5, 'e', now())
+ *
+ * A *gap* is a run of rows that are left out, and `lazy-rows.ts` reads them on demand. Cells are compared by their *shape*, which
+ * is their tokens with each literal and parameter reduced to its kind. So `1` and `-25` have one shape, and `NULL` has another. A
+ * row stays if one of its cells has a shape that is new for its position, or if it has a token that is not *plain*
+ * (`scanner.ts`). The first and the last row always stay.
+ *
+ * This scan does not know the grammar. `parser.ts` confirms that each gap follows a row of an INSERT, or else parses the whole
+ * text.
  */
 import type { Span } from '../syntax/tree.ts'
 import { matchEnd, plainTokenEnd, roughTokenEnd, skipSpaces } from './scanner.ts'
 
 /** From the end of a row that stays to the end of the last one that is left out. */
 export interface Gap extends Span {
-  /** The start and the end of each row. */
+  /** The offsets in the text at which each row starts and ends, in pairs. */
   readonly bounds: Uint32Array
-  /** Those of each parameter. */
+  /** The same for each parameter in these rows. */
   readonly parameters: Uint32Array
 }
 
@@ -38,7 +46,7 @@ class Offsets {
     this.#items[this.length++] = end
   }
 
-  /** Removes and returns those that end by this offset, and drops the rest. */
+  /** Empties the list, and returns the pairs that end by this offset. */
   takeUntil(end: number): Uint32Array {
     let count = this.length
     while (count > 0 && (this.#items[count - 1] as number) > end) count -= 2
@@ -69,7 +77,9 @@ class Outliner implements Outline {
   semicolonCount = 0
   readonly #text: string
   readonly #isPostgres: boolean
+  /** The rows since the last one that stays, which form the open gap. */
   readonly #bounds = new Offsets()
+  /** The parameters in those rows, and in the row that is being read. */
   readonly #parameters = new Offsets()
   /** For each position in a row, the shapes of the cells that stay. A shape ends with its comma or the row's parenthesis. */
   #shapes: Set<string>[] = []
@@ -80,7 +90,7 @@ class Outliner implements Outline {
     this.#isPostgres = isPostgres
   }
 
-  /** Stops once more tokens than these would stay. */
+  /** Finds the VALUES of each INSERT, and reads its rows. It stops once more than `tokensMax` tokens would stay. */
   readText(tokensMax: number): void {
     const text = this.#text
     let isInsert = false
@@ -92,6 +102,7 @@ class Outliner implements Outline {
       if (word === ';') this.semicolonCount++
       if (word === 'insert' || word === 'replace') isInsert = true
       if (word === ';' || word === 'select') isInsert = false
+      // After a parenthesis, the word is a column named `value` or begins a nested query.
       if (isInsert && previous !== '(' && matchEnd(valuesKeyword, text, at) === end) {
         end = this.#readRows(end, tokensMax)
         isInsert = false
@@ -105,6 +116,7 @@ class Outliner implements Outline {
   #readRows(from: number, tokensMax: number): number {
     const text = this.#text
     this.#shapes = []
+    // These are the ends of three rows: the last that stays, the one before the last that was read, and the last that was read.
     let keptEnd = from
     let previousEnd = from
     let lastEnd = from
@@ -114,6 +126,7 @@ class Outliner implements Outline {
       let end = this.#readPlainRow(inside)
       if (end > 0 && !this.#hasNewShape) this.#bounds.push(start, end)
       else {
+        // This row stays, so the open gap ends before it. The row is read again to count its tokens.
         this.#closeGap(keptEnd, lastEnd)
         end = this.#skipRow(inside)
         keptEnd = end
@@ -160,6 +173,7 @@ class Outliner implements Outline {
   #readPlainRow(inside: number): number {
     const text = this.#text
     this.#hasNewShape = false
+    // `closers` has the brackets that are open inside the current cell, so a comma ends the cell only if there is none.
     const closers: string[] = []
     let shape = ''
     let position = 0
@@ -169,7 +183,7 @@ class Outliner implements Outline {
       end = plainTokenEnd(text, start, this.#isPostgres)
       if (end < 0 || shape.length > shapeLengthMax || position > cellsMax) return -1
       const first = text[start] as string
-      // Otherwise each array of signed numbers would have a shape of its own.
+      // The sign of a number is left out of the shape. Otherwise each array of signed numbers would have a shape of its own.
       if (first === '-' && startsValue && isDigit(text[end])) continue
       if (first === '?' || first === '$') this.#parameters.push(start, end)
       shape += this.#shapeOf(start, end)
@@ -186,6 +200,10 @@ class Outliner implements Outline {
     }
   }
 
+  /**
+   * `0` for a number, `x` for a hexadecimal one, and the first character for a string, a parameter, a comma or a parenthesis. Any
+   * other token keeps its text, so another name or operator is another shape.
+   */
   #shapeOf(start: number, end: number): string {
     const text = this.#text
     const first = text[start] as string

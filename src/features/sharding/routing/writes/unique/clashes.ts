@@ -1,6 +1,17 @@
 /**
  * Asks the shards whether new index entries conflict with each other, or with a stored row of another place. It first locks them,
  * so it waits for a transaction that is writing one.
+ *
+ * A row's *place* is its shard key and table key, and its *entry* is the values that it has in one unique index. A *clash* is a
+ * conflict between the entries of two different places. Rows of one place are in one physical table, whose own index checks them.
+ *
+ * For example, `users` is sharded by `id` and has a unique `email`. `INSERT INTO users VALUES (7, 'a@x'), (8, 'b@x')` takes these
+ * steps:
+ *
+ * 1. Lock a hash of each address until the transaction ends (`pool/value-locks.ts`). Without that, two writers of one address
+ *    could both pass the search before either has committed.
+ * 2. Compare the two new entries with each other. A clash between them is `repeated`.
+ * 3. Search all databases for a row that has one of the addresses and another id. Such a clash is `stored`.
  */
 import type { ShardView } from '../../../map/router.ts'
 import { type CanonicalKey, keyText } from '../../../map/shard-key.ts'
@@ -190,6 +201,7 @@ function storedSelects(search: Search, entries: readonly Entry[], view: ShardVie
   })
 }
 
+/** A database computes the hashes, so that values which are equal under a collation or after rounding get the same lock. */
 async function lockEntries(call: RoutedCall, search: Search, entries: readonly Entry[]) {
   const { use, index } = search
   const { schema } = call.plan
@@ -207,12 +219,16 @@ async function lockEntries(call: RoutedCall, search: Search, entries: readonly E
     for (const [text] of await queryNewest(call, keys.slice(0, 1), () => query))
       hashes.add(text ?? '0')
   }
+  // If the index includes the shard key, a conflicting row has the same key, and so is in the same database.
   const scope = covers(schema, index, schema.shardKey(use.table)) ? keys : 'all'
   const name = [use.table, ...index.elements.map(({ label }) => label)].join()
   await lockValues(scope, { index: name, hashes: [...hashes].sort() })
 }
 
-/** @param sought those of the entries that no stored row may have. */
+/**
+ * Locks all entries, and returns the first clash that it finds.
+ * @param sought those of the entries that no stored row may have. The others are only compared with the new entries.
+ */
 export async function findClash(
   call: RoutedCall,
   use: TableUse,
@@ -228,7 +244,7 @@ export async function findClash(
   const size = Math.min(rowsPerQuery, Math.ceil(comparisonsPerQuery / tableCount))
   const batches = batchesOf(sought, schema.isPostgres ? comparisonsPerQuery : size)
   const mayRepeat = new Set(entries.map(({ place }) => placeText(place))).size > 1
-  // A few entries are compared with each other in the query that looks them up.
+  // The first query also compares all entries with each other. If they are many, or none is sought, that gets an empty batch.
   if (mayRepeat && (batches.length === 0 || entries.length > size)) batches.unshift([])
   for (const [at, batch] of batches.entries()) {
     // An empty batch only compares the entries with each other, which any one database can do.

@@ -1,5 +1,8 @@
 /**
  * Fails a write with the engine's own error if it would store a unique value that a row of another place has.
+ *
+ * A row's *place* is its shard key and table key, and its *entry* is the values that it has in one unique index. `clashes.ts`
+ * runs the search. This file chooses the entries that an update must search for, and builds the error.
  */
 import { outcomeOf } from '../../../../../core/errors/errors.ts'
 import { shardError } from '../../../database/shard.ts'
@@ -27,11 +30,23 @@ const changesPerQuery = 5_000
 export const labelOf = ({ elements }: UniqueIndex): string =>
   elements.map(({ label }) => label).join(', ')
 
+/**
+ * A text by which entries can be compared in this process, or `undefined` unless the database has printed all their values. Equal
+ * texts are equal entries, but a collation can also make different texts equal.
+ */
 const textOf = (entry: Entry | undefined): string | undefined =>
   entry?.values.every(({ text }) => text !== undefined)
     ? entry.values.map(({ text }) => text).join()
     : undefined
 
+/**
+ * Looks for a clash of the entries that the changes create. The search runs before the write, so it still finds the old entries
+ * of the changed rows, which must not count.
+ *
+ * For example, `SET position = position + 1` turns the entries 1 and 2 into 2 and 3. The old entries 1 and 2 are *freed*. The new
+ * 2 is therefore not sought among the stored rows, where it would find the row that is about to become 3. Only 3 is sought. Both
+ * new entries are still locked, and compared with each other.
+ */
 async function findChangeClash(
   call: RoutedCall,
   write: Write,
@@ -45,9 +60,11 @@ async function findChangeClash(
     return findClash(call, use, index, all)
   const oldRows = changes.map(({ place, before = new Map() }) => ({ place, values: before }))
   const old = (await entriesOf(call, index, oldRows)).map(textOf)
+  // A row that keeps its entry needs no check, and frees nothing. One without a known old entry counts as changed.
   const isChanged = (at: number) => old[at] === undefined || old[at] !== textOf(after[at])
   const freed = new Set(old.filter((text, at) => text !== undefined && isChanged(at)))
-  // Sorted, so that equal entries are neighbours. Each batch begins with the last entry of the one before.
+  // Only the entries of one batch are compared with each other. They are sorted so that equal texts are neighbours, and each
+  // batch begins with the last entry of the one before, so that no pair of neighbours is missed.
   const entries = after
     .flatMap((entry, at) => (entry && isChanged(at) ? { entry, text: textOf(entry) ?? '' } : []))
     .sort((one, other) => Number(one.text > other.text) - Number(one.text < other.text))

@@ -1,6 +1,21 @@
 /**
  * Checks the unique values that an INSERT stores. An upsert stores the values that it proposes only for the rows that it inserts,
  * and those of its SET for the others, so a query first finds the rows that it will meet.
+ *
+ * For example, `users` is sharded by `id`, and has a unique `email`:
+ *
+ *     INSERT INTO users (id, email) VALUES (7, 'a@x') ON CONFLICT (id) DO UPDATE SET email = lower(users.email)
+ *
+ * If user 7 does not exist, this stores 'a@x'. Otherwise it stores the old address in lower case, and another user may have
+ * 'a@x'. Each index that spans shards is checked in up to two steps:
+ *
+ * 1. Search the other shards as if all rows were inserted. That is all for a plain INSERT, and for an upsert that has no clash
+ *    and whose SET gives the index no other entries than the proposed or stored ones.
+ * 2. Otherwise predict which rows are inserted and which are updated to what, and search for exactly those entries.
+ *
+ * If no query can predict the SET, the upsert is refused after a clash in step 1. Without a clash, the values of that SET are not
+ * checked. An *arbiter* is an index on whose conflict the upsert acts, here the primary key. The *inputs* of an index are the
+ * columns that its entries are computed from. `clashes.ts` defines entries and clashes.
  */
 import type { IndexInput, UniqueIndex } from '../../../query/unique-indexes.ts'
 import type { List } from '../../../sql/list.ts'
@@ -24,6 +39,7 @@ interface Upsert {
   readonly call: RoutedCall
   readonly insert: Insert
   readonly rows: List<NewRow>
+  /** What the SET assigns to each column: see `assignedItems`. */
   readonly assigned: ReadonlyMap<string, Item | undefined>
 }
 
@@ -44,7 +60,12 @@ function proposedColumn(
   return isProposed ? fold(column.path.at(-1)?.name ?? '') : undefined
 }
 
-/** An expression of the upsert's SET or WHERE for one proposed row, over the stored `holdfast_row`. */
+/**
+ * An expression of the upsert's SET or WHERE for one proposed row, as a query over the stored `holdfast_row` can evaluate it. For
+ * a row that proposes `n` = 5, `t.n + excluded.n` becomes in outline `(holdfast_row.n) + (5)`.
+ * @param target the column that the expression is assigned to.
+ * @returns `undefined` if a query could give another value than the upsert, as with a subquery or a volatile function.
+ */
 function upsertSql(upsert: Upsert, row: NewRow, item: Item, target = ''): Parts | undefined {
   const { call, insert, assigned } = upsert
   const { schema } = call.plan
@@ -56,6 +77,7 @@ function upsertSql(upsert: Upsert, row: NewRow, item: Item, target = ''): Parts 
   ]
   const named = (name: string) => columns.find((one) => schema.fold(one.name) === name)
   const edits: { readonly start: number; readonly end: number; readonly sql: Parts }[] = []
+  /** Adds an edit for each reference to a column. Returns whether the node can be predicted. */
   function visit(node: SyntaxNode): boolean {
     const proposed = proposedColumn(schema, insert, node)
     if (proposed === undefined && node.kind !== 'column') {
@@ -76,6 +98,7 @@ function upsertSql(upsert: Upsert, row: NewRow, item: Item, target = ''): Parts 
   if (!visit(item.expression)) return undefined
   edits.sort((one, other) => one.start - other.start)
   return [
+    // The spans of the statement's own text between the edits, each followed by its replacement.
     ...edits.flatMap(({ start, sql }, at) => [
       { start: edits[at - 1]?.end ?? item.start, end: start },
       ...sql,
@@ -126,6 +149,10 @@ interface Prediction {
   readonly isComplete: boolean
 }
 
+/**
+ * Asks for the stored row that each proposed row conflicts with, and for the index's inputs in it before and after the SET. It
+ * looks only under the proposed row's own keys, because `requireLocalConflicts` has refused a conflict with any other.
+ */
 async function predictUpsert(upsert: Upsert, index: UniqueIndex): Promise<Prediction> {
   const { call, insert } = upsert
   const rows = [...upsert.rows]
@@ -198,6 +225,7 @@ export async function requireUniqueInsert(
   const assigned = await assignedItems(plan, insert.conflict?.assignments ?? [])
   const upsert = { call, insert, rows, assigned }
   for (const index of indexes) {
+    // `requireLocalConflicts` has already searched for the proposed entries of an arbiter.
     const changesOf = async (own: readonly NewRow[]): Promise<Change[]> =>
       arbiters.includes(index) ? [] : insertedValues(call, insert, own, index.inputs)
     const search = findClashOfRows(call, insert, rows, async (page) => ({
