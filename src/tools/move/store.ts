@@ -29,6 +29,7 @@ export interface Store extends StoreAddress, Transfer {
   readonly isPartial?: boolean
 }
 
+/** The document that a move keeps in its target. Beside the state of each port, it has the progress from which a repeat resumes. */
 export interface TargetMark extends MoveMark {
   readonly run?: Run | undefined
 }
@@ -44,8 +45,12 @@ export interface Run {
 }
 
 export interface Checkpoint {
-  /** The source's highest version or fencing token, and how much of it the ports' offsets make up for. */
+  /** An upper bound of the source's versions and fencing tokens, in decimal digits. Those of the target must be higher. */
   readonly highest: string
+  /**
+   * The target derives such numbers from its clock. If that is too far behind `highest` to wait for, this is the difference, which
+   * nodes add to every number (see `markTarget`). Otherwise it is 0.
+   */
   readonly gap: string
   /** Whether the target's data must be deleted first. */
   readonly mustClear: boolean
@@ -68,6 +73,7 @@ export interface Position {
   readonly name: string
   /** The cursor of the next page. Absent if the name is complete. */
   readonly after?: string | undefined
+  /** What the target returned for the last page that was written. The write of the next page gets it back. */
   readonly state?: string | undefined
 }
 
@@ -140,7 +146,10 @@ export async function listNames(store: Store, kind: CollectionKind): Promise<rea
   return [...names].filter((name) => kind !== 'records' || !isLocal(name)).sort()
 }
 
-/** Remembered ids expire within days, and on MariaDB they include those of other namespaces, which may be running. */
+/**
+ * Whether this is the record space in which a move stores the ids that deduplicate additions. Comparisons and checks for existing
+ * data skip it, because the ids expire within days, and from MariaDB they include those of other namespaces, which may be running.
+ */
 export const isAdditionSpace = (kind: CollectionKind, name: string): boolean =>
   kind === 'records' && name === additionSpace
 

@@ -19,7 +19,8 @@ type Check = (store: Store, name: string) => Promise<readonly string[]>
 
 const checks: Readonly<Record<CollectionKind, Check>> = {
   async jobs(store, name) {
-    // A key is no work without its runs, and remains if the last process stops right after the release.
+    // This name holds the keys of exclusive sections, not work. The runs that hold a key are counted under their own names, and
+    // a released key can remain if the last process stops right after releasing it.
     if (name === exclusiveKeysName) return []
     let count = 0
     for await (const item of readItems<JobItem>(store, 'jobs', name))
@@ -36,7 +37,8 @@ const checks: Readonly<Record<CollectionKind, Check>> = {
 
   async logs(store, name) {
     const behind = new Set<string>()
-    // A checkpoint comes right after the last entry that it covers.
+    // In each partition, a group's checkpoint is listed right after the last entry that the group has read. `passed` has the
+    // groups listed since the last entry, so another entry shows that they are behind. In `entry, A, entry, B`, only A is.
     let passed: string[] = []
     for await (const item of readItems<LogItem>(store, 'logs', name)) {
       if (item.type === 'checkpoint') passed.push(item.group)
@@ -54,6 +56,7 @@ const checks: Readonly<Record<CollectionKind, Check>> = {
       const [kind, name] = item.key.split('/')
       // An ended decision is never due. Unlike its status, that can be read without a secret.
       if (item.dueAtMs === undefined) continue
+      // A webhook that was given up counts as ended, like a dead letter. An encrypted one cannot be read, so it counts as work.
       const isGivenUp =
         kind === 'webhook' &&
         !isEncrypted(item.value) &&
@@ -71,7 +74,8 @@ export async function findUnfinished(store: Store): Promise<readonly string[]> {
   const moving = Object.values(ports).find((port) => /^(leaving|arriving)$/.test(port?.state ?? ''))
   const found = moving ? [`a move to or from ${moving.peer}`] : []
   for (const [kind, check] of Object.entries(checks) as [CollectionKind, Check][]) {
-    // What a move has left is a copy, and what an interrupted uninstall has left was checked.
+    // The state `left` has two causes, and neither loses work. A move has copied the data to another store, or an interrupted
+    // uninstall has made this check before it began to delete.
     if (ports[kind]?.state === 'left') continue
     for (const name of await listNames(store, kind)) found.push(...(await check(store, name)))
   }

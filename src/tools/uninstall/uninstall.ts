@@ -1,6 +1,15 @@
 /**
  * Plans the removal of a namespace, or of all that Holdfast has installed, from one store. Planning changes nothing. Every step is
- * safe to repeat, and what leads to other data is deleted after it.
+ * safe to repeat. Data by which a repeat finds other data is deleted last, so that an interruption leaves no orphans.
+ *
+ * There are three kinds of removal:
+ * - `#planKeys`: on Redis, the keys of a namespace. Removing everything does this for each namespace.
+ * - `#planRows`: one namespace in a SQL database. Its rows and triggers go, and the tables stay, because all namespaces share them.
+ * - `#planObjects`: everything in a SQL database. Holdfast's tables, routines and triggers are dropped.
+ *
+ * A feed is the change log of one of the user's tables, and a guard protects a sharded table. Both put triggers on the user's
+ * tables, with the id of the feed or a digest of the shards' name (the tag) in their names. The caller runs `steps` only if no
+ * store has `refusals`.
  */
 import { isHoldfastError } from '../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
@@ -23,7 +32,7 @@ export interface Target {
   openStore(namespace: string): Promise<Store | undefined>
   /** @returns `undefined` on Redis. */
   openDatabase(): Promise<DatabaseStore | undefined>
-  /** A SQLite file, of which only an uninstall's first check can tell who else has it open. */
+  /** A SQLite file. Other processes are detected by their locks on it, so the planner checks before it opens more connections. */
   readonly isFile: boolean
 }
 
@@ -82,12 +91,14 @@ export class Planner {
   async plan(): Promise<Plan> {
     const plan = this.#plan
     const { namespace } = this.#options
+    // A store is opened for one namespace, but lists all of them. So when everything is removed, any name will do here.
     const first = await this.#target.openStore(namespace ?? 'holdfast')
     if (first && this.#target.isFile) await this.#checkProcesses(first, namespace ?? 'a namespace')
     const database = await this.#target.openDatabase()
     const tables = database && (await readTables(database))
     const listed = [...((await first?.namespaces()) ?? []), ...(await namespacesIn(tables))]
-    // Redis finds the keys of `shop` among those of `shop:queue` only while that is listed.
+    // Longer names go first. On Redis, some keys of `shop` look like keys of `shop:queue`, and removing `shop` skips them for as
+    // long as `shop:queue` is listed.
     plan.namespaces.push(...[...new Set(listed)].sort((one, other) => other.length - one.length))
     for (const name of namespace === undefined ? plan.namespaces : [namespace]) {
       const store = await this.#target.openStore(name)
@@ -193,12 +204,15 @@ export class Planner {
     if (indexes.length > 0) removed.push(`search indexes (${formatList(indexes)})`)
     if (withRows.length > 0) removed.push(`the rows of "${namespace}" in ${withRows.join(', ')}`)
     steps.push(async () => {
+      // The triggers go first, so that the user's writes add no more rows. The records go last, because they include the mark
+      // that keeps nodes from starting on a half-removed namespace.
       await dropObjects(database, dropped)
+      // A SQLite store is read-only until it is prepared.
       if (store && this.#target.isFile) await store.prepare([])
       if (store && records.length > 0) await markAsRemoved(store)
       for (const index of indexes) await store?.search?.drop?.(index)
       for (const kind of allKinds) await store?.clear(kind)
-      // Deleting jobs has written their counts.
+      // The rows are found again, because deleting the jobs has written new rows with their counts.
       for (const one of [...feedRows, ...(await finder.find(namespace)).rows])
         await finder.delete(one)
       await this.#deleteSharedRows(finder, namespace)
@@ -206,7 +220,7 @@ export class Planner {
     })
   }
 
-  /** MySQL remembers the ids of additions without their namespace, so they can go only with the last one. */
+  /** MySQL stores the ids that deduplicate additions without their namespace, so they are deleted only with the last namespace. */
   async #deleteSharedRows(finder: RowFinder, namespace: string): Promise<void> {
     if (this.#plan.namespaces.some((other) => other !== namespace)) return
     await finder.delete({ table: 'record_addition', condition: 'true', values: [] })
@@ -234,7 +248,10 @@ async function namespacesIn(tables: Tables | undefined): Promise<readonly string
   return [...(await tables.finder.namespaces()), ...feeds.map((feed) => feed.namespace)]
 }
 
-/** No node starts on a namespace that is half removed, and a repeat does not read it. */
+/**
+ * Marks all ports as moved away, as `holdfast move` does in its source. No node starts on such a namespace, and a repeated uninstall
+ * does not search its half-deleted data for unfinished work. `peer` completes the error that a node gets: "… were moved to PEER".
+ */
 async function markAsRemoved(store: Store): Promise<void> {
   const peer = 'nowhere by "holdfast uninstall", which must be run again'
   const mark: PortMark = { state: 'left', id: 'uninstall', peer }
@@ -283,7 +300,8 @@ async function findTriggers(
   const otherScopes = rows
     .map(({ scope = '' }) => scope)
     .filter((one) => !shardScopes.includes(one))
-  // The tag has only the name of a set, which another namespace may have too.
+  // A scope is `NAMESPACE/NAME`, and the tag is a digest of the name alone. If another namespace has shards of the same name,
+  // the guards may be theirs, so they stay.
   const tags = shardScopes
     .map((scope) => scope.slice(namespace.length + 1))
     .filter((name) => !otherScopes.some((other) => other.endsWith(`/${name}`)))
@@ -296,7 +314,11 @@ async function findTriggers(
   })
 }
 
-/** MySQL lists a trigger only to an account that may drop it. Dropping it by its usual name fails for any other. */
+/**
+ * The triggers that the feeds should have on MySQL, by name. MySQL lists a trigger only to an account that may drop it, so another
+ * account would delete the change tables and leave triggers that fail every write to the user's table. Dropping the triggers by name
+ * fails for such an account, which stops the uninstall first.
+ */
 async function hiddenTriggers(
   database: DatabaseStore,
   finder: RowFinder,

@@ -46,13 +46,15 @@ export async function checkServer(
     )
   }
   const runtime = nodeRuntime()
+  // Each stage below replaces or extends `findings`, so a timeout reports the stages that have finished, or else this entry.
   let findings = [unreachable(`no answer within ${timeoutMs / 1_000} s`)]
   const context = { runtime, namespace, observer: silentObserver }
   const diagnosing = driver.examine(context).then(
     async (results) => {
       findings = results.map(toFinding)
       const more = await checkTablesOnServer(driver, context)
-      // A driver knows only its own migrations.
+      // A driver knows only its own migrations, and may call them good while those of a feature are pending. So a finding
+      // about the tables replaces a good finding of the driver with the same subject.
       const isOutdone = ({ verdict, subject }: Finding): boolean =>
         verdict === 'good' && more.some((other) => other.subject === subject)
       findings = [...findings.filter((finding) => !isOutdone(finding)), ...more]
@@ -104,7 +106,11 @@ function redactPassword(message: string, url: string): string {
   )
 }
 
-/** Whether a plain word is part of a longer word or a path, or names a function, scheme, package, user or database. */
+/**
+ * Whether a plain word is part of a longer word or a path, or names a function, scheme, package, user or database. Only a password
+ * of at most ten lower-case letters can stay visible. With the password `postgres`, the texts `postgres://`, `postgres()` and
+ * `user "postgres"` are kept, whereas `AUTH postgres` becomes `AUTH ***`.
+ */
 function isName(before: string, word: string, after: string): boolean {
   return (
     /^[a-z]{1,10}$/.test(word) &&

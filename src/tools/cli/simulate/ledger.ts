@@ -1,6 +1,10 @@
 /**
  * `holdfast simulate --ledger` accumulates results for one version of the code over many runs. Seeds are derived from the
  * commit, so they are reproducible and cannot be cherry-picked.
+ *
+ * The ledger is an append-only file (`ledger-file.ts`). A section of it belongs to one commit and one hash of the installed code.
+ * Within a section, each scenario runs the seeds with the indexes 0, 1, 2 and so on, and a run continues at the first index that
+ * is not recorded. The goal `until` is a number of seeds that count: those that did enough work, as `seedsThatCount` defines.
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -118,7 +122,13 @@ interface RangeWriter {
   failure(): SeedReport['failure']
 }
 
-/** Buffers results, because threads finish seeds out of order and the ledger must have no gaps. */
+/**
+ * Buffers results, because threads finish seeds out of order and the ledger must have no gaps. If the ledger ends before index 10
+ * and the results 10, 11 and 13 have arrived, `write` appends 10 and 11, and 13 waits for 12. A range ends at a failed seed.
+ *
+ * `counted` includes the buffered results, so that no more seeds are started once the goal is reached. Results that are still
+ * behind a gap when the process ends are dropped, and their seeds run again.
+ */
 function createRangeWriter(
   ledger: Ledger,
   scenario: string,

@@ -1,5 +1,15 @@
 /**
  * Lists and ends the prepared branches of a database that no stored transaction will finish.
+ *
+ * A branch is one database's part of a distributed transaction. Once prepared, it holds its locks until it is committed or rolled
+ * back. The log is the coordinators' stored records, one per transaction, and a record holds the decision. There are two kinds:
+ * - A local branch (`hf-…`) was prepared by the coordinator itself. `parseBranch` accepts only these, and the record that
+ *   `findOwner` returns will finish it.
+ * - A remote branch (`hb-…`) was prepared by `branch()` in a service that a coordinator called. `findCallers` finds its record
+ *   only if the calling service uses the log that this command has opened.
+ *
+ * Ending a branch against its decision would break atomicity. So if a record is found, `endBranch` accepts only the recorded
+ * outcome, and refuses while there is none. Without a record, or with `--without-records`, it trusts the operator.
  */
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
@@ -58,7 +68,10 @@ async function findOwner(node: HoldfastNode, id: BranchId): Promise<StoredCommit
   }
 }
 
-/** The label of a remote branch starts with its `gid`, which has no index, so one pass over the log serves all. */
+/**
+ * Finds the records of remote branches. The label of such a branch starts with the global transaction id (`gid`). The log has no
+ * index of these ids, so one scan looks for all branches together.
+ */
 async function findCallers(
   node: HoldfastNode,
   ids: readonly BranchId[],
@@ -104,7 +117,8 @@ export async function listBranches(
     let count = 0
     for (const id of prepared) {
       if (node && (await findOwner(node, id))) continue
-      // A remote branch that was skipped or forced gets no further call.
+      // An unsettled transaction will still finish its remote branch. A settled one has left the branch prepared because an
+      // operator skipped or forced it, and makes no further call, so the branch is listed.
       const caller = callers?.get(id)
       if (caller !== undefined && caller.status !== 'settled') continue
       const decision = caller?.outcome?.status

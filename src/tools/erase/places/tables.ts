@@ -1,5 +1,19 @@
 /**
  * The tables that features keep beside the user's own. A marker that prevents a repeat keeps its row, and loses its result.
+ *
+ * Terms:
+ * - A value is a text to erase, such as an email address. A row holds it in its id or in its stored column.
+ * - A marker is a row that records that some work was done: an idempotency response, a participant's effect or a workflow step.
+ *   Deleting it would let a retry do the work again.
+ * - A place is the list of names to which a column's encryption is bound. Its first element is the kind (see `featureColumns`):
+ *   `['answer', ID, REQUEST]`, `['effect', 'NAMESPACE/NAME', STEP_ID]`, `['outbox', NAME, TARGET, ID]` or `['branch', ID]`.
+ * - An obstacle is the reason why a row keeps the value, with a remedy for the report.
+ *
+ * Each kind has a rule that replaces the column, deletes the row or returns an obstacle. Example: a workflow step has the result
+ * `{"to":"ann@example.com"}`. While its run is unfinished a replay needs the result, so the row is reported. After the run has
+ * ended, the result becomes `null`. If the step's id holds the address too, the row is also reported as `keptId`.
+ *
+ * Services may be running, so every write is a compare-and-set on the text that the scan has read.
  */
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import { hasEnded } from '../../../core/ports/jobs/stored-job.ts'
@@ -44,7 +58,7 @@ interface TableRule {
   readonly feature: string
   /** Further columns for `treat`. */
   readonly columns?: readonly string[]
-  /** For rows that go on when an earlier one is deleted. */
+  /** Erases the rows in reverse order after the scan, because deleting a row can release later rows that wait behind it. */
   readonly isNewestFirst?: boolean
   /** @returns the new value, `undefined` to delete the row, or what keeps it. */
   treat(row: Row): Promise<string | undefined | Obstacle> | string | undefined | Obstacle
@@ -81,6 +95,7 @@ const outboxRule: TableRule = {
   columns: ['reason'],
   isNewestFirst: true,
   treat: ({ columns: [reason] }) =>
+    // A row without a reason is still to be sent. One with a reason is a dead letter, and is deleted.
     reason === '' ? unfinished('let the relay send it, and erase again') : undefined,
 }
 
@@ -180,7 +195,10 @@ interface StoredRow extends Pick<Row, 'place' | 'columns'> {
 
 type RowErasure = () => Promise<void>
 
-/** @returns `undefined` if the row holds no value. */
+/**
+ * Searches one row, and changes nothing.
+ * @returns the function that counts the row and applies its rule, or `undefined` if it holds no value or is not of this namespace.
+ */
 async function searchRow(
   erasure: Erasure,
   database: DatabaseStore,
@@ -198,6 +216,7 @@ async function searchRow(
   const treat = async () => {
     const next = await rule.treat({ erasure, name, place, text: text ?? 'null', columns })
     if (typeof next === 'object') return next
+    // The rule has nothing to remove from the column, so the value is in the id, which must stay.
     if (next === text) return keptId
     return async (): Promise<Attempt> => {
       if (next === undefined) {
@@ -227,6 +246,10 @@ function describeRow(namespace: string, place: readonly string[]): { name: strin
   return { name, id: kind === 'audit' ? '' : (rest[0] ?? '') }
 }
 
+/**
+ * The further texts of a row that may hold a value: the command id of an event, and for an outbox row the reason of its failure and
+ * the separately encrypted input of a job. `undefined` stands for a text that cannot be decrypted.
+ */
 function otherTexts(
   erasure: Erasure,
   { stored, place, columns }: Omit<StoredRow, 'key'>,
@@ -239,21 +262,30 @@ function otherTexts(
   return [erasure.decrypt(reason), jobInput ? erasure.decrypt(jobInput) : '']
 }
 
-/** A compensation or a second phase gets the result, so it stays while the transaction may need it. */
+/**
+ * Decides about the result in a participant's marker. In the state `applied`, a compensation or the second phase of TCC may still
+ * be called with that result, so it stays while its transaction is unsettled. In every other state it is erased.
+ */
 async function treatEffect({ erasure, place, text, columns }: Row): Promise<string | Obstacle> {
   const [state, atMs] = columns
   // A space before the reason of a refusal says that its outcome is unknown.
   if (state !== 'applied') return state === 'refused' && text.startsWith(' ') ? ' null' : 'null'
   const status = await transactionStatus(erasure, place[2] ?? '')
   if (status === 'settled') return 'null'
+  // A marker whose time is offset by `triedMs` is the try of a TCC branch, which must still get its second phase.
   if (status !== undefined || Number(atMs) >= triedMs) return unfinishedWork
-  // Its coordinator is elsewhere, or there is none. An undo may still come, and needs the rest.
+  // No record was found, so the coordinator uses another store, or there is none. A compensation may still come, so only the
+  // parts of the result that hold a value are removed. If a value remains even then, the whole result is erased.
   if (!erasure.matcher.finds(text)) return text
   const redacted = JSON.stringify(erasure.matcher.redact(JSON.parse(text)))
   return erasure.matcher.finds(redacted) ? 'null' : redacted
 }
 
-/** @param stepId starts with `NAME/ID/` if a saga or transaction of this namespace has made it. */
+/**
+ * The status of the transaction that has made a step, or `undefined` if no record is found.
+ * @param stepId starts with `NAME/ID/` if a saga or transaction of this namespace has made it. The id may contain slashes, so for
+ * `order/a/b/pay` both `order/a` and `order/a/b` are looked up. If several exist, an unsettled one decides.
+ */
 async function transactionStatus({ node }: Erasure, stepId: string): ReturnType<typeof statusOf> {
   const ends = [...stepId.matchAll(/\//g)].slice(1).map(({ index }) => index)
   if (ends.length === 0 || (await node.driverOf?.('records')) === undefined) return undefined

@@ -1,6 +1,13 @@
 /**
  * A deterministic simulation of one experiment, in whole virtual milliseconds. The seed and the actions decide
  * everything, and every scene is recorded. Calls that return a promise must not overlap.
+ *
+ * A member is one instance of the protocol under test, and its host is the machine, whose disk and clock outlive a restart. A step
+ * is one call into a member, after which its messages and notes are collected. A scene is the immutable state after a step.
+ *
+ * Each millisecond first puts the arriving messages into inboxes. Then each host in turn advances its clock and, if it is running,
+ * receives its inbox and gets a tick if one is due. The user's actions come last. A shared link holds only a `Run`, so changing
+ * this order changes what existing links show.
  */
 import { createDraws, hashText } from '../../../testing/simulator/seeded-random.ts'
 import { describeAction, isPossible, valueAt } from './actions.ts'
@@ -26,6 +33,7 @@ interface Host {
   status: MemberState<unknown>['status']
   disk: { saved?: unknown }
   incarnation: number
+  /** The host's own time. It advances by `rate` in each millisecond of the world, also while the host is paused or down. */
   clockMs: number
   rate: number
   /** What has arrived; it waits here during a pause. */
@@ -42,6 +50,7 @@ export class World {
   scene: Scene
   nowMs = 0
   readonly #hosts: readonly Host[]
+  /** For each invariant, what its check remembers from earlier scenes, such as the first leader of each term. */
   readonly #memories: readonly Map<string, string>[]
   #valueCount = 0
 
@@ -116,6 +125,7 @@ export class World {
     const value = request?.hasValue ? valueAt(this.#valueCount++) : ''
     this.#addNote(target, describeAction(experiment, action, value), true)
     const host = this.#hosts.find(({ id }) => id === target)
+    // The verb is `cut` or `join`, and the target lists links, such as `ab.ac`.
     if (host === undefined) {
       const links = new Set(target.split('.'))
       const others = scene.cuts.filter((link) => !links.has(link))
@@ -127,6 +137,7 @@ export class World {
     })
   }
 
+  /** `wipe` replaces the member too, so that its view shows the empty disk, but the host stays down. `right` undoes `slow`. */
   #inject(host: Host, fault: string): void {
     if (fault === 'wipe') host.disk = {}
     if (fault === 'wipe' || fault === 'start') {
@@ -186,6 +197,10 @@ export class World {
     return { step, goal, sinceMs: this.nowMs, sinceNote: this.scene.notes.length }
   }
 
+  /**
+   * Makes the next scene. Each invariant keeps its first violation, and the guided tour passes every goal that is now met. Both are
+   * checked after every step, although `scenes` keeps only the last scene of a millisecond.
+   */
   #record(change: Partial<Scene>): void {
     const { invariants, tour } = this.experiment
     const scene = { ...this.scene, ...change, atMs: this.nowMs }

@@ -56,7 +56,11 @@ const start = Number.MIN_SAFE_INTEGER
 const isSame = (one: Entry | undefined, other: Entry | undefined): boolean =>
   JSON.stringify(one?.values) === JSON.stringify(other?.values)
 
-/** How the history in the target relates to that in the source. */
+/**
+ * How the history in the target relates to that in the source. Only the last entries decide, without their positions. If the source
+ * has the entries A B, a target with none is `empty`, one with A B is `equal`, one with A B C is `ahead`, and one with A X is
+ * `other`. A target with only A is `other` too, and any entries are `ahead` of a source that has none.
+ */
 export async function relate(
   history: HistoryKind,
   { from, to }: Databases,
@@ -87,6 +91,10 @@ export async function clearHistory(
   }
 }
 
+/**
+ * Copies the entries that follow the target's last one. What the target has must be a prefix of the source's history.
+ * @param beforeWrite is awaited before each page and before `finish`. It throws to stop the copy.
+ */
 export async function copyHistory(
   history: HistoryKind,
   databases: Databases,
@@ -96,6 +104,7 @@ export async function copyHistory(
   const { from, to } = databases
   const offset = await history.offset(databases, path)
   const copied = await history.last(to, path)
+  // `after` is a position in the source.
   for (let after = copied ? copied.position - offset : start; ; ) {
     const entries = await history.read(from, path, after)
     await beforeWrite(entries.length)

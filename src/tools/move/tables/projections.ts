@@ -4,6 +4,14 @@
  *
  * A move cannot copy the tables of a read model, so one with `tables` arrives as `unbuilt`. A projection may write into another
  * database than that of its events, so the target can have the current checkpoint already: the one that is further stays.
+ *
+ * Terms (the tables are described in `checkpoint-table.ts`):
+ * - A cursor is the position and id of the last command of one aggregate that a projection has applied. A checkpoint has a cursor
+ *   for each aggregate, and its own position is their sum.
+ * - A copy is a set of the read model's tables with its checkpoint: `live`, or `next` during a rebuild. Only `live` is moved. Its
+ *   generation is the number that ties it to its rows of cursors (`source`) and of parked keys.
+ * - An offset is what the move has added to all positions of an aggregate (see `events.ts`). With an offset of 100, the cursor
+ *   (7, "c") becomes (107, "c"). Position 0 means that nothing was applied, and stays 0.
  */
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
@@ -37,7 +45,7 @@ export const listProjections = (
     `WHERE role = 'live' AND ${condition}`,
   )
 
-/** Those that 0.5 has written have no sources, and no parked keys. */
+/** Reads a projection's cursors or parked keys. A database that release 0.5 has written lacks both tables. */
 async function readRows(
   database: DatabaseStore,
   table: 'source' | 'parked',
@@ -56,7 +64,11 @@ async function readCopies(database: DatabaseStore, path: string): Promise<readon
   return (['live', 'next'] as const).flatMap((role) => findCheckpoint(rows, role) ?? [])
 }
 
-/** Shifts the checkpoints that are in the target already, and follow the source's events. Safe to repeat. */
+/**
+ * Adds the offsets to checkpoints that were in the target before the move, because their projections wrote there while they read
+ * the events of the source. A cursor is shifted only if its command is at that position in the source and not in the target. A
+ * shifted cursor no longer meets this condition, so a repeat is safe.
+ */
 export async function shiftProjections(
   { namespace, from, to }: Databases,
   offsets: Offsets,
@@ -76,6 +88,7 @@ export async function shiftProjections(
           WHERE projection = ? AND generation = ? AND aggregate = ?`
         await query(to, text, position, path, copy.generation, name)
       }
+      // The sum is written even if no cursor was shifted now, because a crash may have come between the two updates.
       if (cursors.size === 0) continue
       const text = 'UPDATE holdfast_projection SET position = ? WHERE projection = ? AND role = ?'
       await query(to, text, withCursors(copy, cursors).position, path, copy.role)
@@ -83,7 +96,10 @@ export async function shiftProjections(
   }
 }
 
-/** The row `live` is written last, so a repeat after a crash starts again. */
+/**
+ * Replaces the target's checkpoint with that of the source, unless it is current. The statements share no transaction. The row
+ * `live` is deleted first and written last, so a repeat after a crash finds no checkpoint and starts again.
+ */
 export async function copyProjection(
   { namespace, from, to }: Databases,
   path: string,
@@ -99,6 +115,7 @@ export async function copyProjection(
   const old = await readCopies(to, path)
   if (old[0]?.role === 'live' && (await isCurrent({ namespace, from, to }, old[0], live))) return
 
+  // The generation fences stale processes, so it must not fall below one that the target has used.
   const generation = Math.max(live.generation, ...old.map((copy) => copy.generation))
   const insert = (table: string, row: Readonly<Record<string, string | number>>) =>
     query(
@@ -116,6 +133,7 @@ export async function copyProjection(
     await query(to, `DELETE FROM ${rows} projection = ?`, path)
   for (const [aggregate, cursor] of live.cursors)
     await insert('holdfast_projection_source', { generation, aggregate, ...cursor })
+  // The generation `dormant` holds the cursors of aggregates that the live copy does not read. They keep that generation.
   for (const row of await readRows(from, 'source', path)) {
     if (Number(row.generation) !== dormant) continue
     const aggregate = textOf(row.aggregate)
@@ -133,6 +151,7 @@ export async function copyProjection(
       ...Object.fromEntries(numbers.map((column) => [column, Number(row[column])])),
     })
   }
+  // An alias row leads from the new name of a renamed projection to the path under which its checkpoint is stored.
   const aliases = "SELECT * FROM holdfast_projection WHERE role = 'alias' AND id = ?"
   for (const { projection } of await query(from, aliases, path))
     await to.run(insertNote(to.dialect, { name: textOf(projection), role: 'alias', id: path }))
@@ -140,6 +159,7 @@ export async function copyProjection(
   await insert('holdfast_projection', {
     role: 'live',
     generation,
+    // `unbuilt` makes the projection rebuild its tables. A negative version is the stored form of `hasGaps`.
     version: tables.length > 0 ? unbuilt : version * (hasGaps ? -1 : 1),
     tables: tables.join(),
     position,
@@ -154,6 +174,7 @@ async function isCurrent(
   live: Checkpoint,
 ): Promise<boolean> {
   if (old.position < live.position) return false
+  // Without events in the target, there is nothing to check the cursors against.
   if (!(await hasTable(to, 'holdfast_event'))) return true
   for (const [name, cursor] of old.cursors)
     if (cursor.position > 0 && !(await hasCursor(to, `${namespace}/${name}`, cursor))) return false

@@ -1,6 +1,13 @@
 /**
  * Infers write-write (ww), write-read (wr) and read-write (rw) dependencies from lists. Elements that no read contains follow
  * all elements of the longest read, in an unknown order.
+ *
+ * Example: T1 appends 1, T2 appends 2, T3 reads [1], T4 reads [1 2], and T5 appends 5, which no read contains. The edges are:
+ * - ww, from the writer of an element to the writer of the next: T1 → T2 and T2 → T5;
+ * - wr, from the writer of the last element of a read to the reader: T1 → T3 and T2 → T4;
+ * - rw, from a reader to the writer of the first element that the read lacks: T3 → T2 and T4 → T5.
+ *
+ * Only adjacent versions are linked, because the others follow by transitivity. An aborted transaction gets no edges.
  */
 import type { Budget } from '../budget.ts'
 import { listText, nameText, scalarText } from '../formatting.ts'
@@ -26,11 +33,13 @@ export function linkLists(
 ): void {
   for (const list of index.keys.values()) {
     budget.spend(list.order.length)
+    // The writer of the previous element, or `undefined` if that writer aborted or does not exist.
     let before: number | undefined
     list.order.forEach((element, position) => {
       const writer = writerOf(list, element, history)
       if (writer !== undefined) {
         if (before !== undefined) builder.link(before, writer, ww)
+        // `readers[position]` read the list just before this element, and `readers[position + 1]` read it up to this element.
         for (const reader of list.readers[position] ?? []) builder.link(reader, writer, rw)
         for (const reader of list.readers[position + 1] ?? []) builder.link(writer, reader, wr)
       }
@@ -73,6 +82,7 @@ export function explainLists(
   for (const step of history[target]?.steps ?? []) {
     const list = index.keys.get(step.key)
     if (step.kind !== 'append' || list === undefined) continue
+    // An element that no read contains follows the whole of `order`, as in `linkLists`.
     const position = list.places.get(step.value) ?? list.order.length
     const previous = list.order[position - 1]
     const text =

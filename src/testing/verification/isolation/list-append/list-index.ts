@@ -1,6 +1,10 @@
 /**
  * An append-only list reveals its version order: a read of `[1 2 3]` shows the order of three appends. The longest read of a
  * key therefore fixes that order, and shorter reads are prefixes of it. Elements are unique, so each identifies its writer.
+ *
+ * A transaction is identified by its index in the history. Version n of a list is its first n elements, so version 0 is empty.
+ * Example: T0 appends 1, T1 appends 2 and 3, T2 reads [1], T3 reads [1 2 3], and T4 appends 4. Then `order` is [1 2 3],
+ * `readers[1]` is [T2], `readers[3]` is [T3], `intermediate` is {2} and `unseen` is [4].
  */
 import type { Budget } from '../budget.ts'
 import type { ListTransaction, Scalar } from '../transaction.ts'
@@ -15,9 +19,9 @@ export interface ListKey {
   readonly writers: Map<Scalar, number>
   /** Elements after which the same transaction appended another. */
   readonly intermediate: Set<Scalar>
-  /** `readers[n]`: committed transactions that read the list when it ended with the n-th element. */
+  /** `readers[n]`: the committed transactions whose read ended with `order[n - 1]`, or was empty if n is 0. May have holes. */
   readonly readers: number[][]
-  /** Whether every committed read is a prefix of `order`. Valid once all reads have been checked. */
+  /** Whether every committed read is a prefix of `order`. It starts as true, and is valid only after `findListAnomalies`. */
   consistent: boolean
   /** Elements that no read contains, and whose writer did not abort. */
   readonly unseen: Scalar[]
@@ -42,6 +46,10 @@ function emptyKey(key: Scalar): ListKey {
   }
 }
 
+/**
+ * Whether a committed read contains the element. If all reads are prefixes of `order`, the length of the read decides that in
+ * constant time. This relies on `consistent`, so `findListAnomalies` must have run.
+ */
 export function readContains(
   list: ListKey,
   read: readonly Scalar[] | null,
@@ -96,6 +104,7 @@ function indexElements(list: ListKey, history: readonly ListTransaction[], budge
   for (const element of list.order) {
     if (!list.places.has(element)) list.places.set(element, list.places.size)
   }
+  // The longest read repeats an element. `findListAnomalies` reports that read, because it no longer matches `order`.
   if (list.places.size < list.order.length) list.order = [...list.places.keys()]
   for (const [element, writer] of list.writers) {
     if (!list.places.has(element) && history[writer]?.status !== 'aborted') {
@@ -116,6 +125,7 @@ function indexReaders(
       if (step.kind !== 'read') continue
       const list = keys.get(step.key)
       const last = step.value?.at(-1)
+      // The version is -1 if the last element is not in `order`. Such a read is left to `linkStrayReads`.
       const version = last === undefined ? 0 : (list?.places.get(last) ?? -2) + 1
       if (list === undefined || version < 0) continue
       const readers = list.readers[version] ?? []

@@ -9,7 +9,10 @@ import { listText, nameText, scalarText } from '../formatting.ts'
 import type { ListTransaction, ReadListStep, Scalar } from '../transaction.ts'
 import { type ListIndex, readContains } from './list-index.ts'
 
-/** What a transaction expects to read: a full list, or only a suffix if `start` is unknown. */
+/**
+ * What a transaction's next read of a key must return: its previous read (`start`), followed by its own appends since (`end`).
+ * Before its first read `start` is unknown, so only the suffix is checked.
+ */
 interface ExpectedList {
   readonly start: readonly Scalar[] | undefined
   readonly end: Scalar[]
@@ -44,6 +47,13 @@ export function findListTransactionAnomalies(
   }
 }
 
+/**
+ * Adds the transaction to `updates` (key → version → transactions) for each key that it read and then appended to. The version
+ * is that of its first read, named by the last element. The name includes the type, so that 1 and "1" are different versions.
+ *
+ * In `firstReads`, a key is absent until the transaction touches it, holds the first read until the first append, and is
+ * `undefined` from then on. A transaction is therefore added at most once per key, and never if it appended before it read.
+ */
 function collectUpdates(
   txn: number,
   { steps }: ListTransaction,
@@ -70,6 +80,7 @@ function collectUpdates(
   }
 }
 
+/** Finds a read that contradicts the earlier steps of its own transaction, as in: read [1], append 2, read [1 3 2]. */
 function findInternal(
   txn: number,
   { steps }: ListTransaction,
@@ -106,6 +117,7 @@ function fits(value: readonly Scalar[], { start, end }: ExpectedList): boolean {
   )
 }
 
+/** Finds a read that contains an element which the same transaction appends only later, as in: read [1 2], append 2. */
 function findFutureReads(
   txn: number,
   { steps }: ListTransaction,
@@ -133,6 +145,13 @@ function findFutureReads(
   }
 }
 
+/**
+ * Finds a read that misses an append of a transaction that an earlier read has already observed. Example: T1 appends 1 to x and
+ * 2 to y, and T2 reads x = [1] and then y = [].
+ *
+ * `seen` maps each observed writer to a read that shows it. Only the writer of the last element of a read counts as observed,
+ * and only its last append to a key is looked for.
+ */
 function findVanished(
   txn: number,
   { steps }: ListTransaction,

@@ -14,6 +14,7 @@ export function findRegisterAnomalies(
   findings: Findings,
   budget: Budget,
 ): void {
+  // Key → version → the transactions that read this version and then wrote the key. Two of them are a lost update.
   const updates = new Map<Scalar, Map<Version, number[]>>()
   for (const [txn, transaction] of history.entries()) {
     if (transaction.status !== 'committed') continue
@@ -33,6 +34,7 @@ export function findRegisterAnomalies(
   }
   for (const [key, versions] of updates) {
     for (const [version, transactions] of versions) {
+      // If several transactions wrote the value, the readers may have seen different writes of it.
       if (version !== null && index.registers.get(key)?.repeated.has(version)) continue
       if (transactions.length < 2) continue
       const [first, second] = transactions.map(nameText)
@@ -59,6 +61,7 @@ function checkRead(
     findings.add({ name: 'garbage-read', transactions: [reader], words })
     return
   }
+  // With several writers, it is unknown whether the read saw the aborted or intermediate write.
   if (register.repeated.has(value)) return
   if (history[attempt]?.status === 'aborted') {
     const words = `${what}, but ${nameText(attempt)}, which wrote that, had aborted`
@@ -70,6 +73,10 @@ function checkRead(
   findings.add({ name: 'G1b', transactions: [reader, attempt], words })
 }
 
+/**
+ * Finds a read that contradicts its own transaction. For each key, `expected` is the value last read or written, which the next
+ * read must return. `read` has the value read before any other step on the key. Writing that value later is a future read.
+ */
 function findInternal(txn: number, { steps }: RegisterTransaction, findings: Findings): void {
   const expected = new Map<Scalar, Version>()
   const read = new Map<Scalar, Set<Version>>()
@@ -95,7 +102,13 @@ function findInternal(txn: number, { steps }: RegisterTransaction, findings: Fin
   }
 }
 
-/** Finds a read that misses a write of a transaction whose other write was already seen. */
+/**
+ * Finds a read that misses a write of a transaction whose other write was already seen. Example: T1 writes x = 1 and y = 1, and
+ * T2 reads x = 1 and then y as never written.
+ *
+ * `seen` maps each observed writer to a read that shows it. Only external reads count, which are those that are the transaction's
+ * first step on their key. `findInternal` checks the later ones.
+ */
 function findVanished(
   index: RegisterIndex,
   txn: number,
@@ -130,7 +143,10 @@ function findVanished(
   }
 }
 
-/** Whether `version` certainly precedes the write in `access`. */
+/**
+ * Whether `version` certainly precedes the write in `access`: it is the initial state, or the writer itself read it before
+ * writing. Any other version may be a later write, which a reader is allowed to see.
+ */
 function isBefore(
   index: RegisterIndex,
   register: Register,

@@ -1,6 +1,9 @@
 /**
  * Infers the version order of each register from the assumptions in `register-index.ts`. A cyclic order is reported and then
  * discarded.
+ *
+ * A version is a value of the register, and `null` is the initial state. Example: T1 reads x = 1 and writes x = 2, so 1 comes
+ * before 2. If T2 reads x = 2 and writes x = 1, the order is cyclic, and any dependency derived from it would be arbitrary.
  */
 import type { Budget } from '../budget.ts'
 import type { Findings } from '../findings.ts'
@@ -17,7 +20,10 @@ import {
   type Version,
 } from './register-index.ts'
 
-/** Fills `before` of every register. */
+/**
+ * Fills `before` of every register.
+ * @param weakest the weakest isolation levels that a cyclic order violates, if the assumptions change the default.
+ */
 export function orderVersions(
   index: RegisterIndex,
   history: readonly RegisterTransaction[],
@@ -49,6 +55,7 @@ export function orderVersions(
   }
 }
 
+/** Records that `earlier` precedes `later`. A value that several transactions wrote names no single version, so it is skipped. */
 function addBefore(
   index: RegisterIndex,
   key: Scalar,
@@ -68,6 +75,10 @@ function addBefore(
   list.push({ version, because })
 }
 
+/**
+ * One committed transaction on one register. `first` is the version that it read before writing, or else the one that it wrote.
+ * `last` is the version that it wrote, or else the one that it read.
+ */
 interface Access {
   readonly calledAt: number
   readonly returnedAt: number
@@ -75,7 +86,13 @@ interface Access {
   readonly last: Version
 }
 
-/** Orders the versions of each register by real time. */
+/**
+ * Orders the versions of each register by real time: if access A returned before access B was called, `A.last` precedes `B.first`.
+ *
+ * Linking all such pairs would be quadratic, so this sweeps over the accesses in the order of their calls. `returns[0..next)` are
+ * those that returned before the current call, and `latest` holds the ones among them that no other one follows. Example: for
+ * the intervals A = [0, 1], B = [2, 5], C = [3, 4] and D = [6, 7], B and C are linked to A, and D only to B and C.
+ */
 function orderByTime(
   index: RegisterIndex,
   history: readonly RegisterTransaction[],
@@ -111,8 +128,10 @@ function orderByTime(
   }
 }
 
+/** Returns the versions of one strongly connected component of the order, or `undefined` if the order has no cycle. */
 function findVersionCycle(register: Register, budget: Budget): readonly Version[] | undefined {
   if (register.before.size === 0) return undefined
+  // The initial state precedes every write, so any predecessor of it closes a cycle.
   if (register.before.has(null)) return [null, register.before.get(null)?.[0]?.version ?? null]
   const numbers = new Map<Version, number>()
   const numberOf = (version: Version): number => {

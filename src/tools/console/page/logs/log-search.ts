@@ -72,7 +72,10 @@ export function useLogs({ instance, name }: Offer, request: Request): QueryState
   useEffect(() => {
     const { typed, isLive, after } = request
     const shown = result.output?.lines ?? []
+    // Lines are newest first. A request for older lines keeps those up to `after`, and appends the page to them. A new search
+    // has no `after`, so it keeps none. The lines are taken once per request, so that a poll replaces its page.
     const newer = shown.slice(0, shown.findIndex(({ id }) => id === after) + 1)
+    // It becomes false when a newer request replaces this one, which ends the polling and discards a late response.
     let isCurrent = true
     let isBehind = false
     async function load(): Promise<void> {

@@ -98,7 +98,15 @@ export function requireNewId({ id }: FormFields): string {
 export const formatInput = (input: unknown): string =>
   input === undefined ? '' : JSON.stringify(toPlainJson(input), null, 2)
 
-/** @param stored the input that is edited. If it is plain JSON, `$` fields in the text are ordinary ones. */
+/**
+ * Parses the input field of a form. A value that JSON lacks is written as a tagged object, such as `{ "$date": "…" }` for a `Date`
+ * (see `toPlainJson`), and is restored here.
+ *
+ * The application's own data can look the same. If `stored` is plain JSON and has a string that starts with `$`, nothing is
+ * restored, so that an edit does not turn its `{ "$date": "…" }` into a `Date`. An input is plain JSON if its stored encoding
+ * equals the text that `toPlainJson` gives.
+ * @param stored the input that is edited, if any.
+ */
 export function parseInput(text: unknown = '', stored?: unknown): Promise<unknown> {
   return checkField('input', () => {
     if (typeof text !== 'string') throw formError('the input is not a string; expected JSON text')
@@ -119,6 +127,7 @@ function parseJson(text: string): unknown {
   }
 }
 
+/** A digest of what a form has shown, to detect a concurrent change. It is not a signature, so the key is zero. */
 export const hashRevision = ({ runtime }: HoldfastNode, parts: readonly unknown[]): string =>
   runtime.cryptography.hmac(new Uint8Array(32), JSON.stringify(parts))
 

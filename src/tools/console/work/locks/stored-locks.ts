@@ -69,7 +69,10 @@ export function createStoredLocks(node: HoldfastNode, log: ActionLog): StoredLoc
   }
 }
 
-/** Sorting all names would block the event loop of the application that serves the console. */
+/**
+ * Returns the `limit` alphabetically first lease names, by insertion into a bounded list. Sorting all names would block the event
+ * loop of the application that serves the console.
+ */
 function firstLeases(names: readonly LockName[], limit: number): string[] {
   const first: string[] = []
   for (const { lease } of names) {
@@ -107,6 +110,11 @@ const forgetAfterMs = 90_000
 /**
  * The names of held leases, for all open pages. Each step reads a bounded part of the store, and continues where the last one
  * ended. A small store is read whole in every step.
+ *
+ * A pass is one scan of the store, and ends at the last page or at `namesMax` (truncated). `previous` is the last pass that has
+ * ended, and `current` the one in progress, if any. A step returns the names of both, so that the list does not shrink when a
+ * new pass begins. It may therefore name released leases, which is why `list` reads each lease again. Both passes are dropped
+ * after `forgetAfterMs` without a call.
  * @returns a function that takes the next step. Concurrent calls share it.
  */
 function createNameScan(node: HoldfastNode): () => Promise<ScannedNames> {

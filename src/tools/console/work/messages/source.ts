@@ -1,5 +1,13 @@
 /**
  * The messages of queues. Brokers can only deliver messages, so there it lists and retries dead letters and nothing else.
+ *
+ * A broker is a store without `admin`. A letter is a dead letter, and its position identifies it among those of its queue.
+ * Several messages can share an id, so an action names its target by id and revision: `dead@POSITION` for a letter, and otherwise
+ * the status and the time of publishing. Example: an operator retries `dead@7`, and the message fails again and becomes `dead@9`.
+ * A second click still names `dead@7`, and is skipped.
+ *
+ * When a message with a key dies, later messages of that key can become letters without a delivery. These are its followers. The
+ * store moves them together with that letter, so a retry can change more messages than were selected.
  */
 import { CapabilityMissingError } from '../../../../core/errors/errors.ts'
 import { requireOneOf } from '../../../../core/options/arguments.ts'
@@ -144,9 +152,10 @@ class StoredMessages {
       ...(entry?.flags?.includes('paused') ? [pausedNote] : []),
       ...(detail.notes ?? []),
     ]
+    // The requested letter is gone, and `view` is a later letter with the same id.
     const isOtherLetter = !exact && view.state === 'dead' && parsePosition(revision) !== undefined
     if (!isOtherLetter) return { ...detail, notes }
-    // Otherwise a second click on a button would act on a letter that nobody has looked at.
+    // The later letter gets a link and no actions, or a second click would act on a letter that nobody has looked at.
     const link = { kind: 'message', name, id, revision: detail.revision } as const
     const facts = [
       { label: 'This dead letter', text: 'open it to act on it', link },
@@ -168,10 +177,13 @@ class StoredMessages {
       .filter(({ actions }) => actions.includes(action))
       .map(({ status }) => status)
     if (target.filter) requireOneOf(`status for ${action}`, target.filter.status, allowed)
+    // With a filter, `applyInBatches` calls `list` before each `apply`, which then uses the messages of that page. With ids it
+    // never calls `list`, so `apply` looks them up.
     let listed: readonly MessageView[] | undefined
     return applyInBatches(target, {
       list: async (query) => {
-        // A discard goes newest first, or it would release the messages that wait behind a letter.
+        // A retry goes oldest first, to keep the order within a key. A discard goes newest first, because discarding a letter
+        // returns its followers to the queue, where they would be delivered instead of discarded.
         const page = await (action === 'retry'
           ? this.#readDead(name, query)
           : this.#read(name, query))
@@ -213,12 +225,14 @@ class StoredMessages {
     const count = await (action === 'retry'
       ? redrive(this.#node, this.#inspection(), name, ids, positions)
       : requireSupport(this.#admin, 'discard messages').discard(name, ids, positions))
+    // The store returns only a count. A surplus is attributed to followers, and a shortfall to letters that another process has
+    // moved or deleted. If both happen in one batch, they offset each other.
     const followers = Math.max(0, count - letters.size)
     const lost = Math.max(0, letters.size - count)
     return addResults(result, { applied: count - followers, skipped: lost, followers })
   }
 
-  /** The store cancels the oldest message of an id that waits. */
+  /** The store cancels by id, and takes the oldest waiting message. So this refuses if the operator has selected a later one. */
   async #cancel(name: string, selected: Selected): Promise<Verdict> {
     const entries = (await this.#findByIds(name, [selected.id])).map((view) => toEntry(name, view))
     const waits = ({ status }: WorkEntry) => status !== 'dead' && status !== 'in-flight'
@@ -271,7 +285,11 @@ const pausedNote = 'The queue is paused, so no consumer gets it until the queue 
 const laterLetterNote =
   'The dead letter that you opened is gone. This later one has the same id: it has failed again, or is another message.'
 
-/** What a dead letter may have become since it was at `position`. Without one, the message that needs an operator most. */
+/**
+ * Chooses the message to show when none has the requested revision. If a letter at `position` was requested, it may have been
+ * retried, so a live message is preferred to a letter at a higher position. Otherwise a letter is preferred, because it
+ * needs an operator.
+ */
 function findSuccessor(views: readonly MessageView[], position?: bigint): MessageView | undefined {
   const live = views.find(({ state }) => state !== 'dead')
   const dead = views.findLast((view) => view.position && BigInt(view.position) > (position ?? -1n))

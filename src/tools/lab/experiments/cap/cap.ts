@@ -119,7 +119,16 @@ function toCell(result: string | undefined): Cell {
   return { chips: [{ label: result || '∅', hue: hueOf(result), fill: 'solid' }] }
 }
 
-/** Reports whether the last read at this level missed a write that the reader was required to see. */
+/**
+ * Reports whether the last read at this level missed a write that the reader was required to see.
+ *
+ * The notes are the history, in order: `write` and `read` are requests, `written x` confirms a write, a note whose kind is the
+ * level is the result of a read, and `start` is a restart. Every write has its own value, so a value identifies its write.
+ *
+ * A read of A is stale if a write of B was requested after A was confirmed, and was confirmed before the read was requested. An
+ * empty read has `confirmed` = -1, so every such B makes it stale. A linearizable read must see the writes of all members. At the
+ * other levels only the reader's own writes since its last restart count.
+ */
 export function findStaleRead({ notes }: Scene, level: Consistency): Text | undefined {
   const end = notes.findLastIndex(({ kind }) => kind === level)
   const { who, value } = notes[end] ?? {}

@@ -107,11 +107,19 @@ function createLog(): Server {
   }
 }
 
+/**
+ * A branch goes from `open` to `prepared`, in three-phase commit on to `pre-committed`, and ends as `committed` or `rolled-back`.
+ * At most one branch holds the lock, so a second one that prepares is rolled back, which is its vote against the commit.
+ *
+ * An open branch is rolled back by `finish` and by a restart. A `prepare` or `finish` of an unknown branch records it as rolled
+ * back, so that a delayed `begin` cannot open it. An ended branch never changes, and each call on a branch returns its stage.
+ */
 function createDatabase(): Server {
   const branches: { readonly id: BranchId; stage: Stage; amount: number }[] = []
   const notes = new Map<string, string>()
   const lockedBranches = () => branches.filter(({ stage }) => isLocked(stage))
 
+  /** A write-once record, as in `BranchNotes`: the first value wins. `key` is the common prefix of the branches of one transfer. */
   function note(key: string, value: string): string {
     const first = notes.get(key) ?? value
     notes.set(key, first)
@@ -123,6 +131,7 @@ function createDatabase(): Server {
   return {
     handle(call) {
       if (call.kind === 'note') return note(call.key, call.value)
+      // The call is `prepared`, with which recovery lists the branches that hold a lock.
       if (!('branch' in call)) return lockedBranches().map(({ id }) => id)
       let branch = branches.find(({ id }) => id.key === call.branch.key)
       if (branch === undefined) {
