@@ -1,6 +1,18 @@
 /**
  * Refuses an engine for sessions, stores, idempotency keys or counters while their data is on another. The engine of `records` is
  * their default, so it records which of them are elsewhere.
+ *
+ * These four are the *record ports*, and each owns some spaces (`core/ports/record-ports.ts`). A *placement* is a record on the
+ * engine of `records` that names the engine of one such space. There are two checks:
+ *
+ * - `#checkPort`, before the first use of the port: each of its placements must name the kind of engine that this node has for
+ *   the port. If `holdfast move` has brought the data to this node's engine, the placement is updated instead.
+ * - `#place`, before the first write to a space, if the port has a driver of its own: the space must have no data on the engine
+ *   of `records`, other than the old copy that a move has left. Then the placement is stored.
+ *
+ * For example, a node has `records` on Postgres and `sessions` on Redis, and stores the placement `session:web` → Redis. The
+ * first check then refuses a node without the option `sessions`, which would look for those sessions on Postgres. Had the
+ * sessions been on Postgres before, the second check would have refused Redis until they were moved.
  */
 import { ConfigurationError } from '../core/errors/errors.ts'
 import { throwReadError } from '../core/errors/read-error.ts'
@@ -15,12 +27,15 @@ export interface OpenEngine {
   readonly name: string
   /** Without encryption. */
   readonly store: RecordStore
+  /** What `holdfast move` has stored on this engine: for each port, whether its data has `left` or `arrived`. */
   readonly moveMark: string | undefined
 }
 
 export interface PlacementOptions {
   readonly port: RecordPort
+  /** Whether the port has the same driver as `records`. */
   readonly sharesDriver: boolean
+  /** Opens the port's engine. */
   openOwn(): Promise<OpenEngine>
   openRecords(): Promise<OpenEngine>
 }
@@ -94,7 +109,10 @@ export class Placement {
     await records.store.put({ space: placements, key: space, value, expected: 'absent' })
   }
 
-  /** Two drivers may have the same server, also under two addresses. */
+  /**
+   * Two drivers may have the same server, also under two addresses, and then no data is left behind. This writes a random key
+   * through one driver and looks for it through the other.
+   */
   async #isOneStore({ own, records }: Engines): Promise<boolean> {
     if (engineFamily(own.name) !== engineFamily(records.name)) return false
     const space = 'placement:probe'

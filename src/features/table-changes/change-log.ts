@@ -4,6 +4,12 @@
  * Transactions commit out of the order of `seq`, so a cursor over those rows would skip late commits. Instead, committed rows are
  * copied into the next batch of the log and then deleted. Any process may do that without a lock: the primary key admits one batch
  * for each number, and a process that appends a batch has first deleted the rows of the one before it.
+ *
+ * A *feed* is one followed table with its key. Triggers write to `holdfast_change`, and the batches are in
+ * `holdfast_change_log`. For example, the rows with `seq` 1 and 3 have committed, and the transaction of row 2 is still open.
+ * `append(0)` stores batch 1 with the rows 1 and 3. After row 2 has committed, `append(1)` deletes the rows 1 and 3, and stores
+ * batch 2 with row 2. A crash between the two calls neither loses nor repeats a row, because each batch lists its rows in
+ * `seqs`.
  */
 import { textOf } from '../../core/sql/join/runner.ts'
 import type { Queries } from './tables.ts'
@@ -48,6 +54,10 @@ export async function recordReset({ write }: Queries, feed: string): Promise<voi
   await write('INSERT INTO holdfast_change (feed) VALUES (?)', feed)
 }
 
+/**
+ * Converts a row of `holdfast_change`. `old` is NULL for an insert, `fresh` for a delete, and both for a reset. An update of
+ * the key gives a deletion and a change. A key with a NULL part is left out.
+ */
 function changesOf({ old, fresh }: Readonly<Record<string, unknown>>): StoredChange[] {
   if (old === null && fresh === null) return [{ kind: 'reset' }]
   function change(kind: 'changed' | 'deleted', stored: unknown): StoredChange[] {
@@ -63,8 +73,12 @@ export class ChangeLog {
   readonly #feed: string
   readonly #newId: () => string
   /**
-   * The rest of a backlog, so that each batch need not scan the deleted rows before it. This keeps the order of a key: a row up to
-   * `last` was written before the backlog was first read, so earlier transactions on its key had committed by then.
+   * Set while more rows were committed than fit into a batch. If the last batch is still `head`, the next one takes only the
+   * rows above `after` and up to `last`, so it need not scan the deleted rows before them. `last` is the highest committed
+   * `seq` at the time when the backlog was first read.
+   *
+   * A row below `after` that commits late waits until the backlog has ended. The changes of one key still keep their order: a
+   * row up to `last` was written before that first read, so earlier transactions on its key had committed by then.
    */
   #backlog: { readonly head: number; readonly after: number; readonly last: number } | undefined
 

@@ -1,5 +1,12 @@
 /**
  * The request sequences of a branch check. Each is a transaction of its own, and ends at its first violation.
+ *
+ * A case sends the *first phase* (`try` or `action`) and a commit or an undo in an order that a network can produce, and
+ * compares what the user's `read` returns. `probe.send` sends one request and accepts any response. `probe.complete` retries,
+ * and reports a violation unless the request succeeds. The last argument of `expect` is the kind of violation to report.
+ *
+ * XA differs throughout: its first phase only prepares, so `read` must show no change until the commit, and the prepared branch
+ * holds locks for which other requests may wait.
  */
 import type { BranchOperation } from '../../core/primitives/remote-branch/types.ts'
 import { type Probe, show } from './probe.ts'
@@ -12,6 +19,7 @@ type Effect = ReadonlyMap<string, number>
 const noEffectHint =
   'either read() does not see the effect, or the service took a new gid for a repeat'
 
+/** Runs the first phase, checks that it is visible (in XA, that it is not), and returns what `read` shows after it. */
 async function begin(probe: Probe, before: unknown): Promise<unknown> {
   await probe.begin()
   if (!probe.isXa) return probe.expectChange(before, noEffectHint)
@@ -41,6 +49,7 @@ async function expectEnd(probe: Probe, ...expected: Parameters<Probe['expect']>)
 }
 
 export const undoCases = (undo: BranchOperation): Case[] => [
+  // An undo restores the data. Neither its repeat nor a late copy of the first phase changes them again.
   async (probe, before) => {
     await begin(probe, before)
     await probe.complete(undo)
@@ -50,11 +59,13 @@ export const undoCases = (undo: BranchOperation): Case[] => [
     await probe.send(probe.first)
     await expectEnd(probe, before, 'hanging')
   },
+  // An undo whose first phase never arrived succeeds, and changes nothing.
   async (probe, before) => {
     await probe.complete(undo)
     await probe.complete(undo)
     await probe.expect(before, 'empty-rollback')
   },
+  // A first phase that arrives after its undo has no effect. Whether that undo succeeds is checked by the previous case.
   async (probe) => {
     await probe.retry(undo)
     const undone = await probe.read()
@@ -62,6 +73,7 @@ export const undoCases = (undo: BranchOperation): Case[] => [
     if (!probe.isXa) await probe.send(probe.first)
     await expectEnd(probe, undone, 'hanging')
   },
+  // Two branches of one transaction are applied and undone independently, so the service must not deduplicate by gid alone.
   async (probe, before) => {
     // Two prepared branches would wait for each other's locks.
     if (probe.isXa) return
@@ -83,6 +95,10 @@ export const undoCases = (undo: BranchOperation): Case[] => [
   },
 ]
 
+/**
+ * For each delay, two cases that must leave the data unchanged: three copies of each phase at once, and an undo that is sent
+ * while the first phase may still be running.
+ */
 export const undoRaces = (undo: BranchOperation): Case[] =>
   [0, 0, 1, 3, 10].flatMap((delayMs): Case[] => [
     async (probe, before) => {
@@ -98,7 +114,11 @@ export const undoRaces = (undo: BranchOperation): Case[] =>
     },
   ])
 
-/** @param effects gets the effect of the transaction. */
+/**
+ * Commits a transaction, and checks that repeats of either phase change nothing.
+ * @param commit `undefined` for sagas and messages, whose first phase is their only effect.
+ * @param effects gets the effect of the transaction.
+ */
 export const commitCase =
   (commit: BranchOperation | undefined, effects: Effect[]): Case =>
   async (probe, before) => {
@@ -137,7 +157,10 @@ export const commitRace =
     }
   }
 
-/** The changes that both transactions made. */
+/**
+ * The changes that both transactions made. If they took `{ free: 9, at: 100 }` to `{ free: 8, at: 130 }` and then `{ free: 7,
+ * at: 190 }`, the result is that `read().free` changes by -1. Numbers that did not change are left out.
+ */
 export const commonEffect = ([first, second]: readonly Effect[]): Effect =>
   new Map([...(first ?? [])].filter(([path, change]) => isClose(change, second?.get(path))))
 

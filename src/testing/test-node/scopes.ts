@@ -1,6 +1,18 @@
 /**
  * Tracks whether the running code belongs to the test, a handler or the node. That decides whether a timer is a poll, and
  * whether virtual time must wait for real timers and I/O.
+ *
+ * Suppose that a handler awaits a real 50 ms timer or a file read. If virtual time jumped ahead meanwhile, the handler would
+ * run into its timeout. If it waited for every handler, one that is blocked on purpose would hang the test. Node cannot tell
+ * what a promise waits for, so `isHandlerBusy` guesses, and each guess has a limit in real time since the handler was last
+ * active:
+ *
+ * 1. It has started a short real timer that is still pending: time is held for up to `holdMsMax.handlerTimers`.
+ * 2. Otherwise, if it waits for the node or for a virtual timer, it does not hold time.
+ * 3. Otherwise time is held for `blockedAfterMs`, or for up to `holdMsMax.work` while the process has I/O requests or new
+ *    sockets.
+ *
+ * Timers are attributed to the scope that created them. Requests and sockets can only be counted for the whole process.
  */
 import { AsyncLocalStorage, AsyncResource, createHook } from 'node:async_hooks'
 import { performance } from 'node:perf_hooks'
@@ -43,6 +55,9 @@ const blockedAfterMs = 250
 /** How long real work may hold back virtual time. An open socket may be waiting for this node. */
 const holdMsMax = { handlerTimers: 10_000, work: 3_000, sockets: 1_000 } as const
 
+/**
+ * Names in `process.getActiveResourcesInfo()` of operations that end by themselves: file I/O, connects, child processes, DNS.
+ */
 const requestType = /Req|ConnectWrap|ProcessWrap|QueryWrap/
 const socketType = /TCPSocketWrap|TLSWrap|MessagePort/
 
@@ -51,6 +66,7 @@ export class Scopes {
   readonly #storage = new AsyncLocalStorage<Scope>()
   readonly #origin = new AsyncResource('holdfast')
   readonly #testTimers = new Set<RealTimer>()
+  /** The number of sockets that count as idle, such as those of the test runner. Only further ones are a sign of real work. */
   #socketsBefore = activeCount(socketType)
   readonly #hook = createHook({
     init: (_id, type, _cause, resource) => {
@@ -114,6 +130,7 @@ export class Scopes {
     if (hasPending(this.#testTimers) || activeCount(requestType) > 0) return true
     if (!this.#hasNewSockets()) return false
     if (heldMs < holdMsMax.sockets) return true
+    // These sockets have stayed open for too long to be a request, so they count as idle from now on.
     this.#socketsBefore = activeCount(socketType)
     return false
   }
@@ -127,6 +144,7 @@ export class Scopes {
 
   #hasNewSockets(): boolean {
     const sockets = activeCount(socketType)
+    // The baseline falls when idle sockets close, or they would hide as many new ones.
     this.#socketsBefore = Math.min(this.#socketsBefore, sockets)
     return sockets > this.#socketsBefore
   }
@@ -138,6 +156,7 @@ export class Scopes {
   }
 }
 
+/** Whether a short one-shot timer that keeps the process alive has yet to fire. It drops the other timers that it meets. */
 function hasPending(timers: Set<RealTimer>): boolean {
   for (const timer of timers) {
     const isShort = (timer._idleTimeout ?? Number.POSITIVE_INFINITY) <= realTimerMsMax

@@ -1,6 +1,11 @@
 /**
  * The index from an owner to their sessions: one record for each pair. An entry is written before its session and outlives
  * it, so the index may name sessions that have ended, but omits none. Its value is the session's identifier.
+ *
+ * The key of an entry is `<digest of the owner>/<key of the session>`. A session's record notes in `indexed` for which owners
+ * it has entries, and until when. Before each write of a session, the caller asks `covers` whether the entries outlast the new
+ * expiry, and calls `add` if not. For example, a session that expires at 12:00 gets entries that expire at 18:00, and notes
+ * 15:00. Its entries are written again only when its own expiry moves past 15:00.
  */
 import type { RecordStore, StoredRecord } from '../../../core/ports/record-store.ts'
 import { decodeRecord, digest, ownersOf, type SessionRecord } from './session-record.ts'
@@ -39,6 +44,7 @@ export function createOwnerIndex(
         value: record.identifier ?? unidentified,
         expiresInMs: ttlMs,
       }
+      // An unconditional write, made of compare-and-set: an existing entry is replaced, which extends its expiry.
       for (let expected: bigint | 'absent' = 'absent'; ; ) {
         const written = await records.put({ ...entry, expected })
         if (written !== undefined) break
@@ -68,7 +74,7 @@ export function createOwnerIndex(
     },
     async add(key, record, ttlMs) {
       await writeEntries(key, record, ttlMs + marginMs)
-      // The other half allows for clock skew.
+      // The session relies on only half of the margin. The other half allows for clock skew.
       return { owners: ownersOf(record), untilMs: record.usedMs + ttlMs + marginMs / 2 }
     },
     async keysOf(owner, identifier) {
@@ -79,6 +85,8 @@ export function createOwnerIndex(
       for await (const page of pages(records, space, prefix, pageSize)) {
         for (const entry of page) {
           const key = entry.key.slice(prefix.length)
+          // A session without an identifier is named by its key. If no entry matches, the result has the entries without an
+          // identifier, and the caller must check their sessions.
           if (identifier === key || identifier === entry.value) return [key]
           if (identifier === undefined || entry.value === unidentified) keys.push(key)
         }
@@ -101,6 +109,7 @@ async function* pages(
     })
     const page = listed.filter(({ key }) => key.startsWith(prefix))
     yield page
+    // A page that is not full ends the scan, because the space or the prefix has ended.
     after = page[limit - 1]?.key
   }
 }

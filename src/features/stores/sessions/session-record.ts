@@ -1,10 +1,18 @@
 /**
- * The stored form of a session, and its pure transitions. It holds only digests of the id, so a leaked copy of the store
- * cannot be used to log in.
+ * The stored form of a session, and its pure transitions. It holds only digests of the id, so a leaked copy of the store cannot
+ * be used to log in.
  *
- * When tokens carry the data, a change stays in the record until the client presents a token that includes it. A parallel
- * request with an older token therefore sees the change, and a lost response loses nothing. A minute after the client presents
- * a token, all earlier tokens are rejected.
+ * When tokens carry the data, each new token of a session has the next *revision*. A change stays in the record for as long as
+ * a token without it is accepted. A parallel request with an older token therefore sees the change, and a lost response loses
+ * nothing. Once the client has presented a token, the first recorded use at least a minute later rejects all earlier tokens:
+ *
+ *     recorded event                  newest  changed  oldest  shown  `data` of the record
+ *     login with data A               0       0        0              absent: token 0 has A
+ *     update to B                     1       1        0              B, which overrides the A of token 0
+ *     use of token 1                  1       1        0       1      B
+ *     use of token 1, a minute later  1       1        1              absent: token 0 is rejected, and token 1 has B
+ *
+ * So `oldest` and `changed` never exceed `newest`, and the record has `data` exactly while `oldest < changed`.
  */
 
 import { CorruptDataError, FormatTooNewError } from '../../../core/errors/errors.ts'
@@ -84,6 +92,7 @@ export function markUsed(record: SessionRecord, revision: number, nowMs: number)
   const next = { ...record, usedMs: nowMs, previous }
   if (record.tokens === undefined) return next
   const { newest, changed, shown } = record.tokens
+  // A grace period is running. A newer revision does not restart it, or a busy client would keep old tokens valid for ever.
   if (shown !== undefined && nowMs - shown.atMs < overlapMs) return next
   const oldest = shown?.revision ?? record.tokens.oldest
   return {

@@ -1,6 +1,14 @@
 /**
  * Where the markers of a branch are: in its only database, or in the shard of each input's key. A resharding copies them with
  * the rows.
+ *
+ * A *marker* is the row that records how far one transaction has got in this branch (`participant/marker-table.ts`). The first
+ * phase (`try` or `action`) writes it, and the second (`confirm`, `cancel` or `compensate`) must find it in the same shard.
+ *
+ * The hard case is a request whose input gives no shard key. Suppose that a `try` failed because `shardKey` threw, and its
+ * `cancel` arrives. The cancel must succeed, or the coordinator would retry it for ever. But a late copy of the `try` may still
+ * reach a process whose `shardKey` accepts the input. So `withoutShard` stores a refusal in every shard, which stops that copy,
+ * and succeeds only if no shard has applied the branch.
  */
 
 import {
@@ -57,7 +65,8 @@ export function markerDatabases(
   retainMs: number,
 ): MarkerDatabases {
   const { database, appliedRetainMs } = options
-  // A resharding leaves outdated copies of markers, which would look like orphans.
+  // Whether tries that never got a second phase are reported (`tried-markers.ts`). Not with shards: a resharding leaves
+  // outdated copies of markers, which would look like such tries.
   const isWatched = options.try !== undefined && !shardAccess.has(database)
   const appliedOffsetMs = isWatched ? triedMs : heldMs
   const opener = (one: Database<unknown>): Open =>
@@ -132,7 +141,10 @@ function shardedMarkers(
     }
   }
 
-  /** Another replica, or this one before a deploy, can find a key in the input that has none here. */
+  /**
+   * Handles a request whose input has no valid shard key here. Another replica, or this one before a deploy, may have found a
+   * key in the same input and applied the branch. Only the rollback of a branch that is not applied anywhere succeeds.
+   */
   async function withoutShard({ call, context }: ReceivedCall, cause: unknown): Promise<[]> {
     async function requireNotApplied(): Promise<void> {
       const marker = await untilAborted(findMarker(context.id), context.signal)
@@ -141,10 +153,11 @@ function shardedMarkers(
       const message = `"${context.id}" was applied, but its input now has no valid shard key`
       throw new InvalidArgumentError(message, { cause })
     }
-    // Also first, because a resharding would replace an applied marker with the refusal of another shard.
+    // Checked before any refusal is stored, so that an applied branch gets no contradicting markers in other shards.
     await requireNotApplied()
     if (call.operation !== 'cancel' && call.operation !== 'compensate') throw cause
     await refuseEverywhere(context)
+    // Checked again, because a first phase may have committed in a shard before the refusal got there.
     await requireNotApplied()
     return []
   }
@@ -161,6 +174,8 @@ function shardedMarkers(
     let hasRun = false
     function begin(tx: unknown, database: Database<unknown>): unknown {
       open = openers.get(database)
+      // The shard is known only inside its transaction. If it is not open yet, this transaction stays empty and is repeated
+      // below.
       if (open?.current === undefined) return undefined
       hasRun = true
       return work(tx, open.current)
@@ -170,6 +185,7 @@ function shardedMarkers(
       if (hasRun) return result
     } catch (error) {
       const isInvalid = isHoldfastError(error) && error.code === 'invalid-argument'
+      // The error is about the key if it came before `begin` was called, and names no shard as the errors of a database do.
       const isKeyRejected = isInvalid && open === undefined && !('shard' in error.details)
       if (isKeyRejected) return withoutShard(received, error)
       throw error

@@ -1,6 +1,21 @@
 /**
  * The transaction coordinator of a node: the host of TCC, two-phase and three-phase commits. It decides which stored
  * transactions this process can finish, and with which plan. `phases/coordinate.ts` runs them.
+ *
+ * A *plan* is one version of a definition in this process. After a deploy, a stored transaction can be in one of three cases:
+ *
+ * - It *matches* the plan of its name and version, and runs normally.
+ * - It has no matching plan, but can be *adopted*: it is a two-phase or three-phase commit whose vote has begun. Ending its
+ *   prepared branches needs only their databases, which other plans may have (`adoption.ts`).
+ * - Neither. It is left to another process. If its version is defined here with other steps, it is first marked as *blocked*,
+ *   so that operators see why it waits.
+ *
+ * An adoption that does not find the database or service of a branch also marks the transaction as blocked. The mark holds the
+ * epoch of the owner that wrote it, so the next claim by any process invalidates it.
+ *
+ * For example, version 2 of "transfer" replaces version 1 while a transaction of version 1 has a prepared branch. This process
+ * adopts it. If no plan has the database of that branch, the key goes into `#blocked`. While the mark is valid, the adoption is
+ * tried again only after a plan is registered, or a recovery scan finds a prepared branch of the transaction.
  */
 
 import {
@@ -81,9 +96,13 @@ export class Coordinator extends TransactionHost<
   /** Work that has outlasted its round. */
   readonly #lateWork = new Set<Promise<void>>()
   readonly #orphans = new Map<CommitPlan, readonly OrphanedBranch[]>()
-  /** The keys of transactions of unknown definitions that have a branch prepared in a database of this process. */
+  /**
+   * The keys of blocked transactions, and of those with an unknown name, for which a recovery scan has found a prepared branch
+   * in a database of this process. A key allows one attempt at adoption: `#work` removes it, and the next scan may add it
+   * again.
+   */
   readonly #reachable = new Set<string>()
-  /** The keys of transactions for which this process has found that it lacks a database or service. */
+  /** The keys of transactions whose last adoption here lacked a database or service. Claiming them again at once would spin. */
   readonly #blocked = new Set<string>()
 
   register(plan: CommitPlan): void {
@@ -94,7 +113,7 @@ export class Coordinator extends TransactionHost<
         `${protocolName} "${name}" has no steps; expected at least one`,
       )
     if (!this.runner.isDraining) this.runner.start()
-    // The new plan may have what they lack.
+    // The new plan may have the database or service that a blocked transaction lacks.
     this.#blocked.clear()
     this.plans.set(plan)
     this.#claimTransactionsOf(name, this.plans.newest(name))
@@ -214,10 +233,13 @@ export class Coordinator extends TransactionHost<
         if (plan !== undefined && matchesPlan(plan, state)) return true
         const isDefined = this.plans.has(name)
         const isAdoptable = this.#adoptedPlan(state) !== undefined
+        // A transaction whose name is not defined here is adopted only if this process is known to reach one of its branches.
         const isUntried = isDefined && !this.#blocked.has(key)
         if (isAdoptable && (isUntried || this.#reachable.has(key))) return true
         if (plan === undefined && !isAdoptable) return false
-        // One that this process cannot finish is taken once to record that, and again to end it by force.
+        // What remains cannot be finished here: its definition has changed, or an adoption is not worth trying now. It is
+        // claimed if its name is defined here and no valid mark says that it is blocked, or if an operator has asked to force
+        // it.
         const isRecorded = state.blocked?.epoch === epoch
         return (isDefined && !isRecorded) || isForced(requests)
       },
@@ -254,6 +276,7 @@ export class Coordinator extends TransactionHost<
       this.announceDecision(ownership)
       return this.runner.beginFollowUp(key) ? 'continue' : 'no-slot'
     }
+    // An adopted transaction with a request to force it is ended by `blockOnChangedDefinition`, whether or not it is parked.
     const canRun = matches || (adopted !== undefined && !isForced(ownership.requests))
     this.#rounds.add(round)
     try {

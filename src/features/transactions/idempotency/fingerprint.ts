@@ -1,6 +1,14 @@
 /**
- * The fingerprint of a request. JSON shows a `Map`, `FormData` or `ArrayBuffer` as `{}`, so a second hash covers what it
- * loses. The first is the hash of the canonical JSON.
+ * The fingerprint of a request, which tells a retry from another request under the same key. It has two hashes. `request` is
+ * the hash of the canonical JSON, and is all that records of release 0.2 have. JSON shows a `Map`, `FormData` or `ArrayBuffer`
+ * as `{}`, so `exact` covers what it loses: `expand` replaces each such value with a tagged object that has its content.
+ *
+ *     value                        `request` hashes    `exact` covers
+ *     { a: 1 }                     {"a":1}             nothing, and is empty
+ *     { a: new Map([[1, 2]]) }     {"a":{}}            {"a":{"$Map":["[1,2]"]}}
+ *     { a: 1n }                    as `exact`          {"a":{"$bigint":"1"}}
+ *
+ * Both hashes are stored. A change of either would make the retry of a stored request look like a different request.
  */
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
@@ -27,9 +35,11 @@ export interface FingerprintOptions {
 }
 
 interface Walk {
+  /** Whether `exact` is needed, because a value was tagged or there is a scope. */
   isLossy: boolean
   /** Hashes of blobs, which can only be read asynchronously. */
   readonly blobs: Promise<string>[]
+  /** Stops `expand` at a cycle, which the conversion to JSON then rejects. */
   readonly ancestors: Set<object>
 }
 
@@ -43,6 +53,7 @@ export async function computeFingerprint(
   request: unknown,
   { subject, scope }: FingerprintOptions,
 ): Promise<Fingerprint> {
+  // The fast path, for plain data of which JSON loses nothing.
   const whole = plainCanonicalJson(request)
   if (whole !== undefined) {
     requireLength(subject, whole, lengthMax)
@@ -51,12 +62,14 @@ export async function computeFingerprint(
   }
   const plain = plainJson(subject, request)
   if (plain !== undefined) requireLength(subject, plain, lengthMax)
+  // JSON writes an object with hidden content as `{}`, and `NaN` or `Infinity` as `null`. Without either, the walk is skipped.
   const mayLose = plain === undefined || plain.includes('{}') || plain.includes('null')
   if (!mayLose && scope === undefined) return { request: sha256Hex(plain), exact: '' }
   requireDepth(subject, request)
   const walk: Walk = { isLossy: scope !== undefined, blobs: [], ancestors: new Set() }
   const expanded = expand(request, walk)
   const text = storedCanonicalJson(subject, expanded)
+  // Called only for its checks: it throws if the expanded request still has a value that JSON would lose.
   jsonForOthers(subject, expanded)
   const blobs = await Promise.all(walk.blobs)
   const exact = walk.isLossy ? exactHash(scope, text, blobs) : ''

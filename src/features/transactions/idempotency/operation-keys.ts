@@ -4,6 +4,14 @@
  *
  * Each is copied to the idempotency that is named after its operation, and the original expires by itself. A marker records that this
  * is done, so later starts cost one read.
+ *
+ * A stored key is `<length of name>:<name>/<id>`. For the operation "pay" and the id "abc":
+ *
+ *     tenant   original      name of the copy   key of the copy
+ *     none     0:/abc        pay                3:pay/abc
+ *     acme     4:acme/abc    pay/tenants        11:pay/tenants/4:acme/abc
+ *
+ * Old and new keys share one space. The first record of each prefix tells whether that prefix is scanned for old keys.
  */
 
 import { ConfigurationError } from '../../../core/errors/errors.ts'
@@ -29,7 +37,10 @@ const noTenant = keyPrefixOf('')
 const pageMax = 100
 const shownNamesMax = 10
 
-/** A hash never starts with a bracket. Every release has written these two fields first. */
+/**
+ * Whether the record has the old form, whose `request` is a JSON array and not a hash. Every release has written `v` and
+ * `request` first, so the start of the text is enough.
+ */
 const isOperationKey = ({ value }: StoredRecord): boolean => value.startsWith('{"v":1,"request":"[')
 
 const conversions = new WeakMap<HoldfastNode, OpenOnce<true>>()
@@ -67,7 +78,8 @@ async function convert(node: HoldfastNode, records: RecordStore): Promise<void> 
     }
   }
   if (missing.size > 0) throw missingNamesError([...missing])
-  // An empty space is as quick to check again. What this process cannot decrypt is left to one that can.
+  // No marker is written for an empty space, which is as quick to check again. Nor is one written if this process could not
+  // decrypt a record, so that a process with the secret still converts it.
   if (firstKeys.length === 0 || firstKeys.some(({ value }) => isEncrypted(value))) return
   // A number is not encrypted, so processes with other secrets can read it.
   await records.add(...marker, { by: 1 })
@@ -111,7 +123,10 @@ interface Copy {
   readonly record: KeyRecord
 }
 
-/** Only the program can put a tenant into its ids. It confirms that it does by defining a name of its own for them. */
+/**
+ * The copy of a key with a tenant is found only if the program puts that tenant into its ids. The program confirms that it does
+ * by defining the separate name `<operation>/tenants`.
+ */
 function toCopy({ key, value }: StoredRecord): Copy {
   const stored = decodeKey(key, value)
   const [operation, fingerprint] = JSON.parse(stored.request) as [string, string]
@@ -119,6 +134,7 @@ function toCopy({ key, value }: StoredRecord): Copy {
   const name = hasTenant ? `${operation}/tenants` : operation
   const id = hasTenant ? key : key.slice(noTenant.length)
   const request = sha256Hex(JSON.stringify(fingerprint))
+  // Unfinished work has passed the original key to other services, so its next attempt must pass the same one.
   const attemptId = stored.answer === undefined ? key : undefined
   return { name, key: keyPrefixOf(name) + id, record: { ...stored, request, attemptId } }
 }

@@ -1,6 +1,14 @@
 /**
  * Implements `attempt.keep`: stores responses in the user's transactions, finds them for later attempts, and deletes them when
  * they expire.
+ *
+ * The record of a key and the user's transaction do not commit together, and an attempt that has lost its lease may still
+ * commit. The row in `holdfast_answer` decides between attempts: a key and request have one row, and the first to commit it
+ * wins.
+ *
+ * For example, attempt 1 stalls before it calls `keep`, and attempt 2 takes over and is refused. If only the record of the key
+ * got that refusal, attempt 1 could still commit the effect. So `settle` first inserts the refusal as the row. Either that
+ * succeeds, and `keep` makes attempt 1 roll back, or the row of attempt 1 exists, and its response replaces the refusal.
  */
 
 import { outcomeOf } from '../../../core/errors/errors.ts'
@@ -70,7 +78,10 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
   })
   /** Attempts that have called `keep`. */
   const keeping = new WeakSet<KeyAttempt>()
-  /** Otherwise the node's database may have nothing to do with this idempotency. */
+  /**
+   * Whether the database is known to hold responses: it was given as an option, or this process has called `keep`. Until then
+   * the node's database may have nothing to do with this idempotency, so a statement that it rejects as invalid is no failure.
+   */
   let isUsed = database !== undefined
   let isCleaning = false
 
@@ -172,12 +183,15 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
     },
     async settle(id, attempt, response) {
       const hasKept = keeping.has(attempt)
-      // Its own row shows that no other attempt has committed.
+      // The work has called `keep` and returned, so the row is this attempt's own and no other attempt can commit one.
       if (hasKept && response.kind === 'response') return undefined
       if (!hasKept && attempt.record.attempts === 1) {
-        // The engine of the keys may have lost an earlier attempt.
+        // A first attempt has no predecessor to shut out, so it writes no row. But the engine of the keys may have lost the
+        // record of an earlier attempt, whose committed effect could be the cause of this error. So an error is checked against
+        // the table.
         return isUsed && response.kind === 'error' ? find(id, attempt) : undefined
       }
+      // Either an earlier attempt may still commit, or this one has failed after `keep` and its transaction may have committed.
       const first = await runStatements(
         (dialect) => insertOrReadResponse(dialect, rowFor(id, attempt), response),
         leasedRow(id, attempt),

@@ -1,6 +1,15 @@
 /**
  * The TCC fence: one row for each id, in the participant's own transaction, that says how far its effect is. The row is
  * inserted first and stays locked, so a cancel that meets a running try waits for it.
+ *
+ * The column `at_ms` holds the time of the last change plus an offset, so one index divides the markers into three ranges:
+ *
+ *     at_ms            markers                                      deleted after
+ *     time             confirmed, undone or refused                 `retainMs`
+ *     heldMs + time    applied                                      `appliedRetainMs`, or never without it
+ *     triedMs + time   applied by the try of an unsharded branch    the same; `tried-markers.ts` lists this range
+ *
+ * For example, such a try at time 1_000 stores `triedMs + 1_000`, and its confirm at time 2_000 stores 2_000.
  */
 
 import type { PartTables, SqlDialect, TransactionPart } from '../../../core/ports/transaction.ts'
@@ -107,8 +116,11 @@ export function* updateMarker(
 }
 
 /**
- * Deletes old markers, but keeps the applied ones that 0.2 wrote. Those of 0.1 have the time 0, and stay. It selects the rows
+ * Deletes up to `count` old markers from the first range, and as many from the range of the applied ones. It selects the rows
  * first, because a range delete would take gap locks in InnoDB.
+ *
+ * Release 0.2 wrote applied markers without an offset. They are moved to `heldMs` instead of being deleted. Markers of 0.1 have
+ * the time 0, which is in no range, so they stay.
  */
 export function* purgeMarkers(
   scope: string,
@@ -126,6 +138,7 @@ export function* purgeMarkers(
       values,
     }
     for (const { id, state } of rows) {
+      // The statement repeats the range and the state, because the marker may have changed since it was selected.
       const isNeeded = state === 'applied' && range[0] === 0
       const verb = isNeeded
         ? `UPDATE holdfast_effects SET at_ms = at_ms + ${heldMs}`

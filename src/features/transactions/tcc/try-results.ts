@@ -1,5 +1,13 @@
 /**
  * Keeps what a local `try` returned until its `cancel` needs it. The result may be the only handle on the reservation.
+ *
+ * A result is stored in one of three ways:
+ *
+ * - `saveResult` stores it during the vote: in the transaction's record, or with many branches under `<gid>/<index>`.
+ * - The last result is stored with the decision, which follows at once.
+ * - `addLateResults` stores one that the decision may lack. For example, a `try` times out, the transaction rolls back, and
+ *   `cancel` runs without a result. Then the `try` returns a reservation id. The branch is put in doubt again with that result,
+ *   so the next owner calls `cancel` a second time.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'
@@ -71,6 +79,7 @@ export async function addLateResults(
   function reopen(document: DecisionDocument | undefined): DecisionDocument | undefined {
     const state = document?.state as CommitState | null | undefined
     isDone = true
+    // There is nothing to add to if the record has expired or now belongs to another vote. A mixed end is left to the operator.
     if (!document || !state || state.xid !== round.state.xid || state.mixed) return undefined
     const steps = state.steps.map((step, index) => {
       const isLate = results.has(index) && !hasResult(step)
@@ -80,6 +89,7 @@ export async function addLateResults(
     if (steps.every((step, index) => step === state.steps[index])) return undefined
     // Its steps would be cancelled without their input.
     if (isDiscarded(document)) throw discardedError(`TCC "${state.name}"`, id)
+    // An owner writes its own copy of the state, which would overwrite the results. So they are added only between owners.
     isDone = document.status !== 'open' && document.owner === undefined
     if (!isDone) return undefined
     return { ...document, status: 'resolved', state: { ...state, steps, endedAtMs: undefined } }

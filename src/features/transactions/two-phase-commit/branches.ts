@@ -1,6 +1,13 @@
 /**
  * The branches of one transaction. They work one after the other, so all transactions of a name take their locks in
  * the same order. A remote one prepares in its turn, and the local ones then prepare at once.
+ *
+ * A local branch is one database transaction: `work` begins it and runs the step, `prepare` votes, and `finish` commits or
+ * rolls back. The last step may have a database that cannot prepare (the *last resource*). It has no branch here, because it
+ * runs as the arbiter, whose local commit is the decision.
+ *
+ * An *index* counts all steps, and a *position* only the local ones. With the steps [local, remote, local], the step with index
+ * 2 has position 1.
  */
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import type { Branch, BranchOutcome, BranchStore } from '../../../core/ports/database-store.ts'
@@ -12,8 +19,9 @@ import { hasCommitted, hasMoved, probeBranch } from './termination.ts'
 
 interface OpenBranch {
   branch?: Branch<unknown>
-  /** Nothing runs on its connection, and its state there is known. */
+  /** No statement is running on the branch's connection and none has failed, so `finish` can use that connection. */
   isIdle: boolean
+  /** Set before the request to prepare is sent, because its response can be lost. */
   mayBePrepared: boolean
 }
 
@@ -34,6 +42,7 @@ export function branchParticipants(resources: Resources, round: Round): Particip
     return round.vote(index, 'run', async (context) => {
       const input = await round.input()
       entry.branch = await store.begin(idOf(index), undefined, round.timeoutMsOf(index))
+      // The vote was cut short while `begin` waited, so `finish` may already have run without seeing this branch.
       if (context.signal.aborted) return entry.branch.abandon()
       // A step that throws may have left statements on their way, so its connection is not used again.
       const result = await run(input, { ...context, tx: entry.branch.tx })
@@ -52,6 +61,7 @@ export function branchParticipants(resources: Resources, round: Round): Particip
 
   async function finish(index: number, outcome: BranchOutcome): Promise<BranchOutcome> {
     const { store } = resources.preparing[positionOf(index)] as Resource<BranchStore<unknown>>
+    // Without an entry an earlier round has run the vote, and may have prepared the branch.
     const { branch, isIdle = false, mayBePrepared = true } = open.get(index) ?? {}
     if (branch?.hasEnded?.()) round.markEndedByStep(index)
     if (isIdle && branch !== undefined) {
@@ -70,7 +80,8 @@ export function branchParticipants(resources: Resources, round: Round): Particip
       )
     }
     if (mayBePrepared) return store.finish(idOf(index), outcome)
-    // It can never commit. This only frees its locks sooner, if the server still waits in one of its statements.
+    // A branch that never prepared cannot commit, so a failure here does not matter. The call only frees its locks sooner, if
+    // the server still waits in one of its statements.
     if (branch !== undefined) await store.finish(idOf(index), outcome).catch(() => {})
     return outcome
   }
@@ -97,7 +108,12 @@ export function branchParticipants(resources: Resources, round: Round): Particip
   }
 }
 
-/** @param ownPositions present if this round ran the vote: the branches that it may have prepared. */
+/**
+ * Whether a database shows a commit that the log lacks, as after a restore of the log. It reads the marker of each branch, and
+ * the record of the whole transaction, which an arbiter writes.
+ * @param ownPositions present if this round ran the vote, which failed: the branches that it may have prepared.
+ * @throws {OutcomeUnknownError} a database does not respond, and the others do not rule out that it has committed.
+ */
 function findCommit(
   resources: Resources,
   { state }: Round,
@@ -111,9 +127,12 @@ function findCommit(
     [...branches, ...branches.map(([store]) => [store, key] as const)],
     async function isRuledOut() {
       const found = await Promise.all(branches.map((branch) => probeBranch(...branch)))
+      // A commit needs every branch prepared, and this one never was.
       if (found.includes('absent')) return true
-      // Votes fail in every outage, so they wait only if a branch shows that there was an earlier one.
+      // After a takeover, the previous owner may have committed in the database that does not respond.
       if (ownPositions === undefined) return false
+      // This round's own vote has failed. An earlier vote exists only if the record is a restored copy, whereas votes fail in
+      // every outage. So the rollback waits only on evidence of an earlier vote: a prepared branch that is not this round's.
       return found.every((one, at) => one !== 'prepared' || ownPositions.includes(at))
     },
   )

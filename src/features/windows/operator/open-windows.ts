@@ -1,6 +1,15 @@
 /**
  * The window operator: keeps the state of each key, and closes the windows that the watermark has passed. An event counts
  * in those of its windows that are open.
+ *
+ * The *watermark* is the event time up to which the input counts as complete. The state of a key is a list of spans
+ * (`spans.ts`), and `rules` has what differs between sessions and fixed windows. This file decides when each key is visited:
+ *
+ * - `dueMs` of a key is never later than the next time at which one of its windows closes or a span expires. It may be earlier.
+ * - Each key in `byKey` has an entry in `queue` at its `dueMs`. Entries are never moved, so one with another time is skipped.
+ *
+ * For example, with sessions and a gap of 10, an event at 0 makes its key due at 10. An event at 5 extends the session to 15,
+ * and leaves the queue alone. At the watermark 10 the key is visited, closes nothing, and is scheduled for 15.
  */
 import type { Accumulator } from '../summaries/summary.ts'
 import { firstStartMs, gridOf, type Window } from '../window.ts'
@@ -89,12 +98,14 @@ export function createOpenWindows(
     add(key, atMs, input) {
       const of = stateOf(key)
       if (!rules.add(of, atMs, input, time.closedMs)) return false
+      // The windows of an event end after it, so only an event before `dueMs` can make the key due earlier.
       if (atMs < of.dueMs) schedule(of, time.closedMs)
       return true
     },
     close(watermarkMs, countMax) {
       const closed: WindowRow[] = []
       for (let dueMs = queue.firstMs(); dueMs <= watermarkMs; dueMs = queue.firstMs()) {
+        // It stops only between two different times, because `closedMs` promises that all windows up to it have closed.
         if (closed.length >= countMax && dueMs > time.closedMs) return closed
         time.closedMs = dueMs
         const of = queue.pop()

@@ -1,5 +1,14 @@
 /**
  * Scans the encrypted values of a namespace for a key rotation, and reports what it cannot inspect.
+ *
+ * An operator removes an old secret once the scan finds no value that needs it. So a store that was not scanned must never look
+ * like an empty one. For that, nodes keep *usage records* (`usage.ts`), which say what kinds of value the namespace has
+ * encrypted, and on which engine. After the scan, `whyUnchecked` compares each of them with what was read.
+ *
+ * For example, a usage record says that the queue "mail" is on RabbitMQ, but the rotation runs with Postgres alone. It finds no
+ * message, and reports the kind `queue` as unchecked. The report can then no longer say that the old secrets are unused.
+ *
+ * The kind of a value is the first element of its `place`, such as `['queue', name, id, key]`.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -34,7 +43,9 @@ export interface Scan {
   readonly keys: NodeKeyring
   /** Databases to scan in addition to the node's. */
   readonly databases: readonly DatabaseStore[]
+  /** The prefix of values under the first secret, whose text a store may omit. `undefined` if new values are not encrypted. */
   readonly current: string | undefined
+  /** Reports that values of this kind may exist which the scan has not seen. */
   unchecked(kind: string, reason: string): void
 }
 
@@ -71,6 +82,7 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
       const use = parseUsageKey(key)
       const port = portOfKind.get(use.kind)
       const hasMoved = port !== undefined && cameFrom(await openStore(port), use.engine)
+      // A usage record still names the old engine after a move, although its values are now on this one.
       uses.push(hasMoved ? { ...use, engine: keys.engineOf(port) ?? '' } : use)
     }
     yield* recordValues(records)
@@ -140,7 +152,10 @@ function cameFrom(store: object | undefined, engine: string): boolean {
   return earlierEngines.map(engineFamily).includes(engineFamily(engine || 'sqlite'))
 }
 
-/** @param tableKinds maps each kind whose table exists to whether it has values. */
+/**
+ * Returns why the values of a usage record may have been missed, or `undefined` if their store was scanned.
+ * @param tableKinds maps each kind whose table exists to whether it has values.
+ */
 function whyUnchecked(
   { node, keys }: Scan,
   use: Usage,

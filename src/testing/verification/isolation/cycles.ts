@@ -1,6 +1,16 @@
 /**
  * Finds a short cycle in a component, by a breadth-first search from an edge that the class requires back to its source. Only
  * a limited number of edges is tried, because the verdict is already known.
+ *
+ * An edge from A to B says that transaction A precedes B: B overwrote a write of A (`ww`), B read a write of A (`wr`), or B
+ * overwrote what A had read (`rw`). An *order edge* comes from the order within a process, or from real time. `graph.ts`
+ * explains hubs and `through`. The class of a cycle depends on its edges, as `classifyDependencies` shows.
+ *
+ * Which edge may come next depends on the walk so far. The search therefore visits *states*, numbered `node * flagsCount +
+ * flags`, and can reach a node once with each combination of flags.
+ *
+ * For example, write skew is A -rw-> B -rw-> A. A search for G2-item from A enters B with `cameByRw`, and returns to A with
+ * `cameByRw | hadRwTwice`, which `closes` accepts. A search for G-single stops at B, because its `mask` allows no second rw.
  */
 import type { Budget } from './budget.ts'
 import { type Graph, processOrder, realtimeOrder, rw, through, wr, ww } from './graph.ts'
@@ -15,6 +25,7 @@ export interface CycleShape {
   readonly mask: number
   /** Kinds among which its components are looked for. */
   readonly within: number
+  /** Whether an rw edge may directly follow another. The last edge of the cycle counts as preceding the first. */
   readonly rwAdjacent: boolean
   /** The closing edge must be rw, so that two rw edges meet at the first node. */
   readonly lastRw: boolean
@@ -60,8 +71,9 @@ export type NodeFilter = (node: number, cameByRw: boolean) => boolean
 
 export interface CycleSearch {
   /**
-   * The shortest cycle found that starts with an edge of node `start`, shorter than `hopsMax`.
-   * `order` is the order edge the cycle must have, or 0.
+   * The shortest cycle found that starts with an edge of node `start`, of at most `hopsMax` hops. It may visit a node twice
+   * with different flags, so the caller splits it into simple cycles.
+   * `order` is the kind of order edge that the cycle must have, or 0.
    */
   from(
     start: number,
@@ -84,6 +96,7 @@ function flagsAfter(flags: number, kind: number, shape: CycleShape, order: numbe
   if ((kind & (shape.mask | order)) === 0) return -1
   if (kind === rw) {
     if (!shape.rwAdjacent && (flags & cameByRw) !== 0) return -1
+    // Every shape that allows rw here also begins with rw, so this is at least the second one.
     return flags | cameByRw | hadRwTwice
   }
   return (flags & ~cameByRw) | (kind === order ? hadOrder : 0)
@@ -102,6 +115,7 @@ function closes(flags: number, shape: CycleShape, order: number): boolean {
 /** Scratch space is made once and shared by all searches over the graph. */
 export function createCycleSearch(graph: Graph, budget: Budget): CycleSearch {
   const states = graph.nodes * flagsCount
+  /** For each state, the number of the search that last visited it, so that the arrays need no clearing between searches. */
   const visitedIn = new Int32Array(states)
   const parent = new Int32Array(states)
   const parentKind = new Uint8Array(states)

@@ -1,4 +1,10 @@
-/** Postgres's own grammar and scanner check a text, and divide it into statements and tokens. */
+/**
+ * Postgres's own grammar and scanner check a text, and divide it into statements and tokens.
+ *
+ * The parser of libpg-query only validates the text and says where its statements are; its syntax tree is not used. The scanner
+ * gives the bounds of each token, and `toToken` classifies the token by its text. Both count UTF-8 bytes, whereas tokens have
+ * string offsets: in `'é',` the comma is at byte 4 and at offset 3.
+ */
 import { LRUCache } from 'lru-cache'
 import { ConfigurationError, InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { unsupportedSql } from '../refusal.ts'
@@ -44,10 +50,14 @@ export function stringOffsets(text: string): (byteOffset: number) => number {
   }
 }
 
+/** Postgres cuts an identifier to 63 bytes. */
 const truncated = (name: string) => name.slice(0, stringOffsets(name)(63))
 const escapes: Record<string, string> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
 
-/** `undefined` for numeric escapes, and for a string that continues on another line. */
+/**
+ * The value of `'…'`, `E'…'` or `$tag$…$tag$`. Returns `undefined` for a literal that is not decoded: one with another prefix,
+ * such as `X'ff'`, one with a numeric escape or `\v`, and one that continues on another line.
+ */
 function decodeString(source: string): string | undefined {
   if (source[0] === '$') {
     const tagLength = source.indexOf('$', 1) + 1
@@ -58,6 +68,7 @@ function decodeString(source: string): string | undefined {
   const value = new TextBuilder()
   let from = 0
   for (const { 0: match, index } of body.matchAll(source[0] === "'" ? /''?/g : /''?|\\./gs)) {
+    // A single quote inside the token ends one part of a string that continues on another line.
     if (/^'$|[0-7xuUv]/.test(match)) return undefined
     value.add(body.slice(from, index))
     value.add(escapes[match.slice(1)] ?? match.slice(1))
@@ -66,6 +77,10 @@ function decodeString(source: string): string | undefined {
   return value.toString() + body.slice(from)
 }
 
+/**
+ * The order of the tests matters: `$1` is tested before dollar quoting, and a prefixed string such as `E'a'` before words.
+ * @param keywordName the scanner's category. Keywords that cannot name a column become `reserved`, and all others `word`.
+ */
 function toToken(text: string, start: number, end: number, keywordName: string): Token {
   const source = text.slice(start, end)
   const token = (type: Token['type'], value: string, key = '') => ({ type, value, key, start, end })
@@ -77,6 +92,7 @@ function toToken(text: string, start: number, end: number, keywordName: string):
     const value = decodeString(source)
     return token(value === undefined ? 'constant' : 'string', value ?? source)
   }
+  // Numbers such as `0xff`, `0o7`, `0b1` and `1_000` are not decoded.
   if (/^\.?\d/.test(source)) return token(/[xob_]/i.test(source) ? 'constant' : 'number', source)
   if (/^([()[\],;.:]|=>$)/.test(source)) return token('symbol', source, source)
   if (!/^[\w\x80-\uffff]/.test(source)) return token('operator', source, source)
@@ -114,7 +130,10 @@ export async function loadPostgresLexer(): Promise<Lexer> {
       throw parseError(library, error)
     }
   }
-  /** `undefined` if the part is not the last, and its final separator turns out to be in a string or comment. */
+  /**
+   * Scans a part that ends after a `,`, `;` or `)`, or at the end of the text. Returns `undefined` if that separator turns out
+   * to be in a string or comment: the scanner then fails, or the last token ends before it. The caller tries a longer part.
+   */
   function scanPart(text: string, from: number, to: number): Token[] | undefined {
     const part = text.slice(from, to)
     const isLast = to === text.length
@@ -174,6 +193,8 @@ export async function loadPostgresLexer(): Promise<Lexer> {
       }),
     )
     let index = 0
+    // `spans[index]` is the statement that contains the token, or else the next one. Only a semicolon before its start
+    // separates.
     return splitStatements(text, scan(text), ({ key, start }) => {
       if (start >= (spans[index]?.end ?? Infinity)) index++
       return key === ';' && start < (spans[index]?.start ?? Infinity)

@@ -3,6 +3,16 @@
  * that finds a started vote without a decision rolls back. A round that cannot reach every participant releases the
  * transaction for a retry.
  *
+ * A *round* lasts from the claim of a transaction to its release. A branch is *in doubt* (`doubt`) while it has yet to get the
+ * decision. Unless the ownership is lost or an operator has forced the transaction, a round ends in one of these ways:
+ *
+ * - Settled: there is a decision, and no branch is in doubt.
+ * - Handed over: it is due again at once, because this process is stopping, has no free slot, or is *blocked* (it lacks the
+ *   definition, database or service that the transaction needs).
+ * - Postponed: it is due again after a backoff. `state.failures` counts the rounds in which a call has failed.
+ * - Parked: `state.failures` has reached `failuresMax`. Operators are alerted, and it is due again after `parkedRetryMs`. If
+ *   only an operator can help (`needsOperator`, `isRefusedByAll`), it has no due time, and a request makes it due.
+ *
  * After C. Mohan, B. Lindsay and R. Obermarck, *Transaction Management in the R\* Distributed Database Management System*
  * (1986).
  */
@@ -37,8 +47,11 @@ export async function coordinate(
   isNew: boolean,
 ): Promise<void> {
   const { ownership, state } = round
+  // Only a forced transaction is claimed after its end, because its remote branches may still hold locks.
   if (state.endedAtMs !== undefined) return finishForced(round, protocol)
   state.blocked = undefined
+  // The requests that the release removes. A cancel and the registrations are spent once the vote is over, even if they arrive
+  // during this round. An operator's request that arrives after this line is left for the next round.
   const handledRequestIds = ['cancel', joinsRequestId, ...ownership.requests.map(({ id }) => id)]
   if (applyOperatorRequests(round) === 'forced') return settleByForce(round, protocol)
   if (state.xid === undefined) recordDatabaseIds(protocol, state.steps)
@@ -128,10 +141,12 @@ async function postpone(round: Round, handledRequestIds: readonly string[]): Pro
   }
   // A branch that responds "ongoing" has not failed.
   state.failures = (state.failures ?? 0) + (round.hasFailed ? 1 : 0)
-  // Only a deploy changes `joins.allow`.
+  // A branch that a callee has registered is unreachable if `joins.allow` rejects its URL. Only a deploy changes that option,
+  // so the transaction is parked without the usual retries.
   const needsDeploy = open.length > 0 && open.every((step) => step.joined && isUnreachable(step))
   if (needsDeploy) state.failures = Math.max(state.failures, failuresMax)
   if (state.failures >= failuresMax) return park(round, open, handledRequestIds)
+  // Each round has a higher epoch, so the pause also grows while a branch keeps responding "ongoing".
   const rounds = round.hasFailed ? state.failures : ownership.epoch
   const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', rounds)
   const dueInMs = Math.ceil(Math.max(pauseMs, round.retryAfterMs))
@@ -163,7 +178,10 @@ async function park(
   if (before?.step !== step) reportParked(round, state.parked)
 }
 
-/** Any other failure can pass. A refusal of the decision is deliberate, and waits for an operator. */
+/**
+ * Whether every branch in doubt has refused the decision. Other failures may be transient, but a refusal is deliberate, so it
+ * is not retried without an operator. With `attempts` 0 the error would be that of the vote.
+ */
 export function isRefusedByAll({ steps }: CommitState): boolean {
   const open = steps.filter(({ doubt }) => doubt)
   return (

@@ -1,5 +1,12 @@
 /**
  * The work of one attempt: it calls a step's handler or its remote branch, or derives what must be stored first.
+ *
+ * The items of an `each` step, and the input of a remote step that the user's code computes, are *derived* values. They could
+ * differ if computed again, so they are stored before the first call. Such a step can take two attempts: the first only derives
+ * the value and leaves it in `attempt.partial`, the executor stores it, and the second calls the step with the stored value.
+ *
+ * The return value cannot say everything, so these functions also set `partial`, `isCalled` and `isRefusalFinal` on the
+ * attempt. `refineResult` in `step-call.ts` combines them with what was returned or thrown.
  */
 
 import { outcomeOf, refuse } from '../../../../core/errors/errors.ts'
@@ -49,6 +56,7 @@ export interface Attempt {
   isCalled: boolean
   /** The callee has stored its refusal. */
   isRefusalFinal?: boolean
+  /** Set if the attempt has succeeded without finishing the step. It replaces the returned value, which is then `null`. */
   partial: PartialResult | undefined
 }
 
@@ -56,6 +64,7 @@ export function invoke(caller: Caller, attempt: Attempt, limit: AttemptLimit): u
   const { step, progress } = attempt
   const { state, move, input } = attempt.call
   const call = (args: StepArguments): unknown => callWith(caller, attempt, limit, args)
+  // An item, or a remote step whose input is stored.
   if ('input' in progress)
     return call({ input: step.inputValues?.decode(progress.input), results: undefined })
   const args = buildArguments(caller, state, step, input)
@@ -63,6 +72,7 @@ export function invoke(caller: Caller, attempt: Attempt, limit: AttemptLimit): u
     return args instanceof Promise ? args.then(call) : call(args)
   return Promise.resolve(args).then(async (ready) => {
     const value = await derive(step, ready)
+    // A compensation that finds no stored input uses the derived one at once, without storing it.
     if (move.kind === 'undo') return call({ ...ready, input: value })
     attempt.partial = { kind: 'derived', derived: toDerived(step, encodeDerived(step, value)) }
     return null
@@ -75,6 +85,7 @@ function callWith(
   limit: AttemptLimit,
   { input, results }: StepArguments,
 ): unknown {
+  // The attempt may have timed out or been interrupted while its arguments were computed.
   if (limit.abortReason !== undefined) throw limit.abortReason
   const { plan, id: sagaId } = caller
   const { step, progress, epoch } = attempt
@@ -133,7 +144,9 @@ async function send(
   } catch (error) {
     const status = rejectionOf(error)
     const { rejected, attempts, name: step } = progress
-    // A callee that rejects the compensation as it rejected every attempt of the action has nothing to undo.
+    // A *rejection* is a response such as HTTP 400, by which the callee turns the request away. If it has rejected every
+    // attempt of the action, and now rejects the compensation with the same status, it has nothing to undo. The compensation
+    // then counts as done, because retrying it would only park the saga.
     const wasAlwaysRejected = rejected?.attempt === attempts
     const isRejectedAgain = status !== undefined && status === rejected?.status
     if (move.kind === 'undo' && wasAlwaysRejected && isRejectedAgain) {
@@ -141,7 +154,8 @@ async function send(
       caller.observer.event('rollbackRejected', fields)
       return null
     }
-    // A pivot has no rollback that could confirm a rejection.
+    // Another step stays in doubt after a rejection whose outcome is unknown, and its compensation settles that (see above). A
+    // pivot has no compensation, so its rejected or throttled request is taken to have had no effect.
     const isRejectedPivot =
       (status !== undefined || isThrottled(error)) && attempt.step.kind === 'pivot'
     attempt.isCalled = outcomeOf(error) === 'unknown' && !isRejectedPivot
