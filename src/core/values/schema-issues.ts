@@ -1,8 +1,14 @@
 /**
- * Describes what a schema has rejected, without the value.
+ * Describes what a schema has rejected, without the value, which may be secret and would end up in logs.
  *
- * Libraries quote the value in their messages, and so can the application's own. A message is therefore shown only if it has
- * no part of the value. Otherwise the description is built from the fields of the issue that come from the schema.
+ * Libraries quote the value in their messages, and so can the application's own. A message is therefore shown only if it has no
+ * part of the value. Otherwise the description is built from the fields of the issue that come from the schema.
+ *
+ * Example: for `{ role: 'hunter22' }`, zod 3 says "Invalid enum value. Expected 'admin' | 'user', received 'hunter22'". That
+ * quotes the value, so the description is built from the issue's `options` and the type of the value instead.
+ *
+ * The member is the part of the value at the issue's path. `quotation.ts` collects the strings and numbers in a value, and
+ * searches a message for them. A false match costs only a less specific description, whereas a missed one leaks data.
  */
 import { describeError } from '../errors/describe-error.ts'
 import { shownType } from '../options/arguments.ts'
@@ -38,18 +44,24 @@ export function describeIssues(issues: readonly SchemaIssue[], value: unknown): 
 
 function memberOf(holder: unknown, key: PropertyKey): unknown {
   if (holder instanceof Map) return holder.get(key)
-  // The path may go on into what a transform has made of a string.
+  // The path may continue into what a transform has made of a string. That string then counts as the member.
   return typeof holder === 'object' && holder !== null ? Reflect.get(holder, key) : holder
 }
 
+/**
+ * Returns the library's message if it passes both searches, for long pieces and for short words, and otherwise a description of
+ * its own.
+ */
 function describeProblem(issue: SchemaIssue, member: unknown, whole: ValueTexts): string {
   const fields = issue as unknown as IssueFields
   const own = textsOf(member)
+  // A member that is too large to be searched whole (`isPartial`) is assumed to be quoted.
   const isQuoted = (text: string) =>
     own.isPartial ||
     hasPieceOf(text, own, pieceLength.member) ||
     hasPieceOf(text, whole, pieceLength.rest)
   const message = String(issue.message).slice(0, messageLengthMax)
+  // A short text such as `42` occurs in many messages by chance, so it counts only as a whole word.
   const words = [...own.short, ...renderedValues(fields)]
   if (!isQuoted(message) && !words.some((word) => hasWord(message, word))) return message
 
@@ -59,7 +71,12 @@ function describeProblem(issue: SchemaIssue, member: unknown, whole: ValueTexts)
   return `expected ${expected.slice(0, messageLengthMax)}, ${received}`
 }
 
-/** The value as the library prints it, perhaps after a transform. For a wrong type, some print only the type. */
+/**
+ * The value as the library prints it, in `received` (zod, valibot) or `actual` (arktype). After a transform it differs from the
+ * member, so the search for the member would miss it. A mere type name, such as "a string", reveals nothing and is left out.
+ *
+ * A long text is cut to 40 characters and then to the end of a word, because `hasWord` does not match a part of a word.
+ */
 function renderedValues({ received, actual }: IssueFields): string[] {
   const typeName = /^(?:an? )?(?:string|number|boolean|object|array|null|undefined|missing|nan|)$/i
   return [received, actual]
@@ -68,6 +85,11 @@ function renderedValues({ received, actual }: IssueFields): string[] {
     .map((text) => (text.length < 40 ? text : text.replace(/[A-Za-z\d]+$/, '') || text))
 }
 
+/**
+ * What the schema expects, in words that cannot come from the value. The fields of the issue tell the libraries apart: valibot
+ * has `kind`, and arktype has `actual`.
+ * @returns `undefined` if there is no safe description.
+ */
 function expectationOf(
   issue: IssueFields,
   isQuoted: (text: string) => boolean,
@@ -81,13 +103,15 @@ function expectationOf(
   }
   const ofZod = zodExpectation(issue, String(issue.origin ?? type))
   if (ofZod !== undefined || typeof expected !== 'string') return ofZod
-  // The application's code writes the expectation of a predicate, and has the value.
+  // The library derives `expected` from the schema, except for a predicate. There the application's code writes it, and may
+  // have put the value into it, so it is searched like a message.
   const isFromSchema = code === 'invalid_type' || (isArktype && code !== 'predicate')
   return isFromSchema || !isQuoted(expected) ? expected : undefined
 }
 
 function valibotExpectation({ kind, type, expected }: IssueFields): string | undefined {
   if (kind === 'schema') return expected === 'never' ? 'no such member' : String(expected)
+  // These are the application's own checks, whose name says nothing about the rule.
   if (type === 'check' || type === 'raw_check') return undefined
   const rule = String(type).replaceAll('_', ' ')
   return typeof expected === 'string' ? `${rule} ${expected}` : `a valid ${rule}`
@@ -145,7 +169,7 @@ function mayQuote(thrown: unknown, value: unknown): boolean {
   try {
     const whole = textsOf(value)
     const { joined, short, isPartial } = textsOf(thrown)
-    // Not its description, which hides values that printing it would show.
+    // The raw message is searched, because `describeError` hides values that printing the error would show.
     const message = typeof thrown === 'string' ? thrown : Object(thrown).message
     const text = [message, ...short].join(' ')
     return (

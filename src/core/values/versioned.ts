@@ -1,6 +1,14 @@
 /**
  * Values with a schema and a version. Each stored value carries its version, and readers upgrade older ones, so that old and
  * new processes can run side by side during a rolling deploy.
+ *
+ * A stored value is the schema's input. Reading decodes it, upgrades it to the current version, and applies the schema, which
+ * gives the output. The two differ if the schema has defaults or transforms. Storing an output as if it were an input would
+ * apply a transform twice, so `SchemaUpdate` finds the input that belongs to a changed output.
+ *
+ * Example of a rolling deploy: version 1 is `{ euros: 2 }`, and version 2 is `{ cents: 200 }`. While old processes run, new
+ * ones have `version: 2` and `writeVersion: 1`. They store `{ cents: 200 }` through `downgrade` as `{ euros: 2 }` with version
+ * 1, which old processes read as it is, and new ones through `upgrade`.
  */
 import { errorMessage } from '../errors/describe-error.ts'
 import {
@@ -110,6 +118,7 @@ export function versionedValues(
   const upgrades = resolveUpgrades(options)
   const values = createSerializer(subject, codec)
   const encode = checkedEncoder(subject, options)
+  // The schema describes only the current version. `writeOlder` validates an older form by reading it back.
   const encodeOlder = checkedEncoder(subject, { codec })
 
   const decode = (stored: StoredValue): unknown =>
@@ -147,18 +156,21 @@ export function versionedValues(
   const writeOlder = async (older: unknown): Promise<Written<StoredValue>> =>
     readBack(toStored(writeVersion, await encodeOlder(older)))
 
+  /** Stores a value in `writeVersion`, which is below the current version. */
   async function storeOlder(value: unknown): Promise<StoredValue> {
     const { downgrade, isAppendOnly } = options
     if (downgrade !== undefined) return storeDowngraded(await storeCurrent(value), downgrade)
     const { stored } = await writeOlder(value)
     if (isAppendOnly) return stored
-    // The value may have the present form, as after an update, and would then be converted twice.
+    // Without `downgrade`, the value is stored as given, under the older version. It may have the current form, as after an
+    // update, and every reader would then upgrade it a second time. That is harmless only if `upgrade` merely adds members.
     if (isContained(decode(stored), decodeAndUpgrade(stored))) return stored
     throw new InvalidArgumentError(
       `${subject} would be changed by \`upgrade\` when it is read; with writeVersion ${writeVersion}, expected the option downgrade`,
     )
   }
 
+  /** @param current the value, already validated and encoded in the current version. It is not stored. */
   async function storeDowngraded(
     current: StoredValue,
     downgrade: (value: unknown) => unknown,
@@ -166,6 +178,8 @@ export function versionedValues(
     const output = await read(current)
     const input = decodeAndUpgrade(current)
     if (isSameValue(input, output)) return (await writeOlder(downgrade(output))).stored
+    // `downgrade` takes the schema's output, but the store must hold an input. `SchemaUpdate` tries several forms, and keeps
+    // the one that reads back closest to `output`. It gets a second copy of the input, because `downgrade` may mutate it.
     const update = new SchemaUpdate(subject, [{ input, output }], () => output)
     return (await update.writeOlder(decodeAndUpgrade(current), downgrade, writeOlder)).stored
   }
@@ -183,7 +197,7 @@ export function versionedValues(
       outputs.length === 0 ? undefined : outputs.reduce((one, other) => merge(one, other))
     if (schema === undefined) return { value: combine(), write }
     const parsed = stored.map((one, at) => ({ input: decodeAndUpgrade(one), output: outputs[at] }))
-    // Most schemas only validate.
+    // Most schemas only validate. Their output is also their input, so the result of the update can be stored as it is.
     if (parsed.every(({ input, output }) => isSameValue(input, output)))
       return { value: combine(), write }
     const update = new SchemaUpdate(subject, parsed, combine)

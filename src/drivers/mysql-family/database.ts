@@ -1,5 +1,10 @@
 /**
  * The user's own database on MySQL or MariaDB: standalone statements, and transactions that Holdfast opens.
+ *
+ * The server can end a transaction by itself, and later statements do not fail because of it: a deadlock rolls it back, and DDL
+ * in a procedure commits it. `begin` therefore sets the savepoint `holdfast`, which disappears with the transaction. If
+ * releasing it fails with `noSavepoint`, the original transaction is gone. For example, work that catches a deadlock and
+ * continues fails in `beforeCommit`, and does not commit only its second half. `pooledDatabase` says when each hook runs.
  */
 
 import { InvalidArgumentError, UnavailableError } from '../../core/errors/errors.ts'
@@ -80,11 +85,13 @@ export function mysqlTransactions(pool: Mysql2Pool, product: Product): Database<
       ),
     isRolledBack: (cause) => errnoOf(cause) === deadlock,
     async reset(query, hasFailed) {
-      // The fence of a shard sets the other variables, and clearing them here saves a round trip.
+      // This restores the `autocommit` that `begin` saved. The fence of a shard sets the other two variables, and clearing them
+      // here saves a round trip.
       await query(
         'SET autocommit = @holdfast_autocommit, @holdfast_guard_keys = NULL, @holdfast_guard_moving = NULL',
       )
-      // After a failover, the pool would hand out this connection to the old primary again and again.
+      // The error makes the caller close the connection. Otherwise, after a failover, the pool would hand out this connection
+      // to the old primary again and again.
       if (
         hasFailed &&
         (await query('SELECT 1 FROM DUAL WHERE @@read_only OR @@innodb_read_only')).length > 0
@@ -100,7 +107,8 @@ async function begin(
   isolation: string | undefined,
   readOnly: boolean,
 ): Promise<void> {
-  // A deadlock ends the transaction. With autocommit, a statement that is queued behind it would commit alone.
+  // A deadlock ends the transaction. With autocommit on, a statement that the work has queued behind the failed one would
+  // commit alone. With it off, that statement begins a new transaction, which is rolled back.
   await query('SET @holdfast_autocommit = @@autocommit, autocommit = 0')
   if (isolation) await query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
   await query(readOnly ? 'START TRANSACTION READ ONLY' : 'BEGIN')

@@ -1,6 +1,14 @@
 /**
  * `EntryStore` on MySQL and MariaDB, in the table of records. Reads and unconditional writes share statements. Conditional writes
  * share the procedure of records, because a statement reports only how many rows it has changed.
+ *
+ * An entry is a key with a value, a version and an expiry. A row is live until its expiry, unless its value is null, which
+ * marks the tombstone of a deleted record. A write takes one of these paths, by its `expected`:
+ *
+ * - `any`: one multi-row upsert for the whole batch, since no row can be refused.
+ * - `absent`, `present` or a version: `holdfast_record_put_many`, which reports each row and skips locked ones. In SQL,
+ *   `present` is the version 0, which matches any live row.
+ * - The same, if it has a long value, stays skipped or is alone in its batch: `sendAlone`, which waits for the row's lock.
  */
 import {
   type EntryStore,
@@ -28,7 +36,7 @@ const byExpiry = 'holdfast_record force index (holdfast_record_expires)'
 const isLive = `value is not null and expires > ${nowUs}`
 const integer = 'cast(? as signed)'
 const fromNow = `${nowUs} + ${integer} * 1000`
-/** Must agree with `holdfast_record_put`. */
+/** The time in milliseconds × 1,024, computed from microseconds. Must agree with `holdfast_record_put`. */
 const clockVersion = `${nowUs} * 128 div 125`
 const nextVersion = `version = greatest(version + 1, ${clockVersion})`
 const ifExpected = `where space = ? and name = ? and ${integer} in (0, version) and ${isLive}`
@@ -37,6 +45,10 @@ const updateStatement = `update ${byKey}
   set ${nextVersion}, value = coalesce(?, value), expires = coalesce(${fromNow}, expires) ${ifExpected}`
 const deleteStatement = `delete from holdfast_record ${ifExpected}`
 
+/**
+ * The times of a `SweptPage`. `edge` limits a sweep to about `sweepWindow` rows of the index, because the index also has the
+ * expired rows of other spaces, which the sweep must step over.
+ */
 const boundsStatement = `select ${nowUs} as now,
   (select expires from ${byExpiry} where expires between ${integer} and ${nowUs}
     order by expires limit 1 offset ${sweepWindow}) as edge,
@@ -69,6 +81,8 @@ export function mysqlEntries(
   const batched = batchedEntries(timers, { sizeMax: 64, inFlightMax: 4 }, (space) => ({
     async read(reads, bytesMax) {
       const keys = padded(reads.map(({ key }) => key))
+      // A value above `bytesMax` comes back empty, which keeps the reply of a batch small. `batchedEntries` then reads it
+      // alone.
       const rows = await connection.query<Record<'name' | 'value' | 'version', string>>(
         `select name, if(length(value) > ?, '', value) as value, cast(version as char) as version
           from ${byKey} where space = ? and name in (${keys.map(() => '?')}) and ${isLive}`,
@@ -96,7 +110,11 @@ export function mysqlEntries(
 
   const procedures = writeProcedures(connection, scope)
 
-  /** One statement is cheaper than the procedure. It cannot tell the version, which entries do not need. */
+  /**
+   * An update or a deletion is one statement, which is cheaper than the procedure. A statement cannot return the new version,
+   * but entries need only know whether the write happened.
+   * @returns `null` if the condition does not hold.
+   */
   async function sendAlone(write: RecordWrite): Promise<WriteReply> {
     const { space, key, expected, value = null, expiresInMs = null } = write
     if (expected === 'absent') return procedures.sendAlone(write)
@@ -155,8 +173,9 @@ async function sweepPage(
   )
   for (const space of new Set(rows.map((row) => row.space))) {
     const names = rows.filter((row) => row.space === space).map(({ name }) => name)
-    // From 1,000 items on, MariaDB turns a list into a subquery.
     while (names.length > 0) {
+      // From 1,000 items on, MariaDB turns a list into a subquery, and 512 is the largest padded length below that. The
+      // deletion checks the expiry again, because the entry may have been written since it was found.
       const part = padded(names.splice(0, 512))
       await connection.query(
         `delete holdfast_record from ${byKey} where space = ? and name in (${part.map(() => '?')}) and expires <= ${nowUs}`,

@@ -3,6 +3,13 @@
  *
  * S3 has no clock that could expire a lease, so waiters poll the object. Each renewal changes its ETag, and the lease has
  * expired once a waiter has seen the same ETag for a whole TTL by its own clock.
+ *
+ * Example, with a TTL of 10 s: a waiter first sees the ETag `a` at 0 s. At 4 s it sees `b`, because the holder has renewed, and
+ * starts counting again. If it still sees `b` after 14 s and a margin for clock drift, it writes its own entry with `If-Match:
+ * b`. A late renewal has the same condition, so only one of the two succeeds. The holder counts its TTL from before its write,
+ * less the margin, and so considers the lease lost before any waiter takes it.
+ *
+ * A release keeps the object, with `isHeld: false`, so that the next token can exceed the last one.
  */
 import { createHash } from 'node:crypto'
 import { errorMessage } from '../../core/errors/describe-error.ts'
@@ -86,6 +93,7 @@ const watchedMax = 10_000
 export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOptions): LeaseStore {
   const { clock, random } = runtime
   const polls = leasePolls(random)
+  /** For each name that another attempt holds: its latest ETag, and since when this process has seen that one. */
   const watched = new Map<string, { readonly etag: string; readonly sinceMs: number }>()
   /** This cache only saves a read. Leases that are not in it work too. */
   const lastSeen = new WeakMap<Lease, StoredEntry>()
@@ -95,7 +103,11 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     const digest = createHash('sha256').update(scopeOf(namespace, name)).digest('hex')
     return `holdfast/leases/${digest}.json`
   }
-  /** @param exists a write has just met the object, so a denial does not stand for a missing key. */
+  /**
+   * Without the permission to list the bucket, S3 answers a read of a missing key with a denial. So a denial counts as a
+   * missing object, provided that `requireReadable` passes.
+   * @param exists a write has just found the object to exist, so a denial is a real one.
+   */
   async function readEntry(name: string, exists = false): Promise<StoredEntry | undefined> {
     const key = keyOf(name)
     const stored = await objects.get(key).catch(async (error: unknown) => {
@@ -105,7 +117,12 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     })
     return stored && { entry: parseEntry(key, stored.text), etag: stored.etag }
   }
-  /** Writes if the object is unchanged. An SDK retry can conflict with its own first attempt, which `mark` reveals. */
+  /**
+   * Writes if the object still has the ETag of `before`, or without `before`, if it is missing. A retry of the SDK can be
+   * refused because its own first attempt succeeded. So after a refusal the object is read, and `mark` shows whose write it
+   * has.
+   * @returns `undefined` if another write came first.
+   */
   async function write(
     name: string,
     before: StoredEntry | undefined,
@@ -151,6 +168,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     before: StoredEntry | undefined,
   ): Promise<LeaseAnswer> {
     const { name, attemptId, ttlMs, holder = '' } = request
+    // The clock is a lower bound, so that tokens still grow after a lifecycle rule has deleted the object.
     const clockToken = BigInt(Math.floor(clock.wallMs())) * 1_024n
     const next = BigInt(before?.entry.token ?? 0) + 1n
     const token = String(next > clockToken ? next : clockToken)
@@ -212,6 +230,8 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
       requireLeaseName(lease.name)
       requireTtl(wantedMs, capabilities)
       const nowMs = clock.monotonicMs()
+      // A renewal never shortens the lease. Waiters count the stored `ttlMs` from this write, so it must cover what was
+      // promised.
       const leftMs = (lease.validUntilMs - nowMs) / (1 - leaseDriftMargin)
       const ttlMs = Math.max(wantedMs, leftMs)
       const validUntilMs = nowMs + ttlMs * (1 - leaseDriftMargin)
@@ -234,6 +254,8 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
       }
       requireNext(lease, next, capabilities)
       const stored = lastSeen.get(lease) ?? (await readEntry(lease.name))
+      // The handover is one write over this lease's entry. If that fails, the lease is released and `next` competes like any
+      // request.
       const passed = isHeldBy(lease, stored) ? await take(next, stored) : undefined
       if (passed?.lease) return { held: !expired, next: passed }
       const held = (await change(lease, { isHeld: false })) !== undefined

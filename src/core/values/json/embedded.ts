@@ -2,8 +2,15 @@
  * Values that are members of a record, such as the input and the results in the state of a saga. Plain JSON is embedded as it
  * is, and any other value as an `AnnotatedJson`, of which `JSON.stringify` writes only the JSON.
  *
- * The annotations of a record are stored beside it, as a list of paths. A process of 0.6 may keep the list while it replaces a
- * value, so each entry has a digest of its JSON, and counts only while that matches.
+ * Annotations, called `types` in the code, say which parts of the JSON stand for something else (see `annotations.ts`). Those
+ * of a record are stored beside it, as a list with one entry for each annotated value. For a record whose member `input` is `{
+ * at: new Date(0) }`:
+ *
+ *     text     {"input":{"at":"1970-01-01T00:00:00.000Z"}}
+ *     types    one entry: the path ['input'], a digest of the JSON at that path, and the annotation {".at":"Date"}
+ *
+ * A process of release 0.6 knows no annotations, and may keep the list while it replaces a value. An entry therefore counts
+ * only while its digest matches, so that an old annotation is never applied to a new value.
  */
 
 import { requireLength } from '../../options/arguments.ts'
@@ -18,9 +25,15 @@ import { joinTypes, splitTypes } from './text.ts'
 type Path = readonly (string | number)[]
 export type RecordTypes = readonly (readonly [path: Path, digest: string, types: string])[]
 
-/** Shared, because on a singleton node the record may be written by another copy of the package. */
+/**
+ * All copies of the package in a process share the class and the counter. On a singleton node another copy may write the
+ * record, and `instanceof` must still recognize its values.
+ */
 const shared = processWide('values.embedded', () => {
-  /** Tells `stringifyRecord` that a record has annotated values, so that no other record is searched. */
+  /**
+   * Counts the calls of `toJSON`. If `JSON.stringify` leaves it unchanged, the record has no annotated value, and
+   * `stringifyRecord` need not search it.
+   */
   const written = { count: 0 }
   class AnnotatedJson {
     readonly json: unknown
@@ -76,7 +89,10 @@ export function sortedText(subject: string, embedded: unknown, lengthMax: number
 export const restoreEmbedded = (embedded: unknown): unknown =>
   restore(copyJsonOf(embedded), typesOf(embedded))
 
-/** Ignores the order of members. Only the JSON counts if one has no annotations, because 0.6 may have stored it. */
+/**
+ * Ignores the order of members. If either value has no annotations, only the JSON is compared, because release 0.6 may have
+ * stored the same value without them.
+ */
 export function isSameEmbedded(one: unknown, other: unknown): boolean {
   if (storedCanonicalJson('a value', one) !== storedCanonicalJson('a value', other)) return false
   if (typesOf(one) === undefined || typesOf(other) === undefined) return true
@@ -120,7 +136,10 @@ function ownMember(holder: unknown, key: string | number): unknown {
   return isOwn ? Reflect.get(holder, key) : undefined
 }
 
-/** One text for a record and its annotations, which a process of 0.6 drops when it rewrites the record. */
+/**
+ * One text for a record and its annotations, which follow the JSON as whitespace (see `text.ts`). A process of release 0.6
+ * drops the annotations when it rewrites the record.
+ */
 export function recordText(record: object): string {
   const { text, types } = stringifyRecord(record)
   return joinTypes({ text, types: types && JSON.stringify(types) })

@@ -7,6 +7,12 @@
  *
  * These rules are part of the format, because all members must apply a log alike: a malformed piece fails only
  * the final command, and a snapshot holds a pending restore as equivalent text in the same number of pieces.
+ *
+ * The commands are `restore.begin`, `restore.piece` with the numbers 0, 1, 2 and so on, and `restore.end`. Pieces are cut
+ * anywhere, also inside a line. A member loads each piece at once and does not keep its text, which would double the memory. So
+ * if the member takes a snapshot after three pieces, `equivalentText` writes out again what it has loaded, and `cutInto` cuts
+ * that into three pieces. A member that starts from the snapshot adds them to a new `pendingRestore`, and then expects piece 3
+ * like all the others.
  */
 import { CorruptDataError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { toMarkedJson } from '../connection/marked-json.ts'
@@ -52,8 +58,10 @@ export function pieceOrderError(at: number, pieces: number): InvalidArgumentErro
 
 export function pendingRestore(id: string, createKeyspace: KeyspaceFactory): PendingRestore {
   let loader = snapshotLoader(createKeyspace)
+  /** The first error. Later pieces are counted but not loaded, and `end` throws it. */
   let failure: unknown
   let pieces = 0
+  /** The length of the longest piece so far, which is the size of the pieces in a snapshot. */
   let pieceChars = 1
   return {
     id,
@@ -69,7 +77,8 @@ export function pendingRestore(id: string, createKeyspace: KeyspaceFactory): Pen
     },
     end() {
       if (failure !== undefined) throw failure
-      // A backup ends with a line break. Without one, more pieces may still follow.
+      // `loader.end()` would take an incomplete last line for a whole one, and the loader is unusable after an error. So it is
+      // called only if the `end` line has arrived, with or without its line break. Otherwise more pieces may still follow.
       if (!loader.loaded.ended && !/^\["end",\d+\]$/.test(loader.loaded.rest)) throw incomplete()
       return { machine: loader.end(), keyspaces: loader.loaded.keyspaces }
     },
@@ -86,9 +95,13 @@ export function pendingRestore(id: string, createKeyspace: KeyspaceFactory): Pen
   }
 }
 
-/** Text that leads a loader to the same point. Later pieces do not affect it. */
+/**
+ * Text that leads a new loader to the same state: the same tables, current space, count of lines and incomplete last line. The
+ * tables are captured within the call, so later pieces do not affect the text.
+ */
 function equivalentText(loaded: Readonly<LoadedState>): Iterable<string> {
   const { machine, space, lines, ended, rest } = loaded
+  // The next piece may continue with records of the current space, so that space must be the last one in the text.
   const keyspaces = [...loaded.keyspaces].map(([name, keyspace], at) =>
     keyspaceLines(name, keyspace, at === loaded.keyspaces.size - 1 ? space : undefined),
   )
@@ -104,7 +117,8 @@ function equivalentText(loaded: Readonly<LoadedState>): Iterable<string> {
       count += 1
       yield `${toMarkedJson(line)}\n`
     }
-    // The last line counts all others, so each ignored line is replaced by one that is ignored too.
+    // The `end` line states the number of lines before it, including those that a restore ignores, such as client sessions.
+    // Each of those is replaced by a filler line that is ignored too.
     for (; count < beforeEnd; count += 1) yield '["restoring",""]\n'
     yield ended ? `["end",${beforeEnd}]\n${rest}` : rest
   }

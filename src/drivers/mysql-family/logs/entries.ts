@@ -1,6 +1,16 @@
 /**
  * The entries of logs in MySQL and MariaDB. The appends of one event loop tick are one commit, if they fit in a packet. A
  * position is the entry's number in its partition.
+ *
+ * The numbers (`seq`) of a partition have no gaps, except where retention has deleted entries, and `newest` is the last number
+ * given out. So a reader after position 40 of a partition whose `newest` is 43 must get exactly 41, 42 and 43. If its first
+ * entry is 42, it has missed one.
+ *
+ * A read first tries `holdfast_log_read_tails`, one cheap statement for readers near the end of their partitions. The requests
+ * that this does not answer in full go to `holdfast_log_read_verified`.
+ *
+ * The watermark is the latest entry that this process has seen. Each procedure checks that the server still has it, because
+ * after a failover new entries can reuse the numbers of lost ones. The procedures are in `../routines/logs.sql`.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
@@ -29,6 +39,7 @@ interface EntryRow {
   readonly newest: NumericColumn
   readonly seq: NumericColumn
   readonly appended: NumericColumn
+  /** Null, like the other columns of the entry, in a row that only reports `newest`. See `hasEntry`. */
   readonly id: string
   readonly lane: string | null
   readonly headers: string | null
@@ -48,6 +59,8 @@ export function mysqlLogEntries(
     log: string,
     entries: readonly (LogEntry & { readonly partition: number })[],
   ): Promise<readonly Position[]> {
+    // `n` numbers the entries of each partition within this call, from 1. The procedure returns each partition's `newest` from
+    // before the append, and the sum of the two is the entry's number.
     const counts = new Map<number, number>()
     const rows = entries.map(({ partition, id, key, headers, body }) => {
       const n = (counts.get(partition) ?? 0) + 1
@@ -74,6 +87,7 @@ export function mysqlLogEntries(
   ): Promise<Position> =>
     logs.use(log, async (handle) => {
       const [row] = await connection.query<{ seq: NumericColumn }>(statement, values(handle.id))
+      // The watermark is read after the position, so it is at least as recent. A later loss of that position is then detected.
       const [[latest]] = await handle.call<[Watermark[]]>(
         connection,
         'holdfast_log_latest_verified',
@@ -159,9 +173,11 @@ async function readTails(
   const rows = await readRows(statements, handle, 'holdfast_log_read_tails', requests)
   return requests.map((request, index) => {
     const found = rows[index] ?? []
+    // No row: the reader is too far behind, its entries are too large, or the watermark is lost.
     if (found[0] === undefined) return undefined
     const behind = Number(found[0].newest) - Number(request.after)
     if (behind <= 0) return toPage(handle, request, [])
+    // Fewer entries than expected: some were too large for this statement, or retention has deleted them.
     return found.filter(hasEntry).length === behind ? toPage(handle, request, found) : undefined
   })
 }
@@ -189,6 +205,7 @@ function toPage(
   return {
     entries: found.map(parseEntry),
     next: last ? formatPosition(last.seq) : after,
+    // A single row without an entry counts as missed too: retention has deleted all the new entries.
     missed: rows.length > 0 && Number(found[0]?.seq) !== Number(after) + 1,
     isLast: last !== undefined && Number(last.seq) === Number(last.newest),
   }

@@ -1,6 +1,11 @@
 /**
  * Physical backup of Postgres with its own tools: `pg_basebackup`, a replication slot and archive recovery. A backup covers
  * the whole server. A restore produces a data folder, or copies the pool's database into another server with `pg_dump`.
+ *
+ * A generation is one base backup and the write-ahead log that follows it. Each has a replication slot, which makes the server
+ * retain the log until it is archived. A position says how far the archive has the log (see `wal-reader.ts`). `recover` starts
+ * a temporary server from a generation, calls a function with it, and stops it. A drill is such a restore whose result is read
+ * and then deleted. `BackupEngine` has the contract of each method.
  */
 
 import { Buffer } from 'node:buffer'
@@ -85,6 +90,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   const copyBase: LogFollower['copyBase'] = (write, signal) =>
     inScratchFolder(scratchFolder, async (folder) => {
       const env = await buildEnvironment(pool, folder)
+      // The base backup needs no log of its own, because the slot of its generation was created before it began.
       const args = ['-w', '--pgdata=-', '--format=tar', '--wal-method=none', '--checkpoint=fast']
       await writeInChunks(
         startProgram(join(await findPrograms(), 'pg_basebackup'), args, { env, signal }),
@@ -113,6 +119,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     await requireWritable(connection)
     const reader = await openWalReader(connection, slotName(generation), position, {
       beforeHeartbeat: () => requireWritable(connection),
+      // The full check comes after the heartbeat: only a server that is still the primary then had all commits up to that time.
       afterHeartbeat: () => requirePrimary().then(() => refuseTablespaces(queryColumn)),
     })
     return reader && { ...reader, copyBase, close: async () => {} }
@@ -135,6 +142,11 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   const relationTo = (generation: number, position: string) =>
     findRelation(connection, slotPrefix, generation, position)
 
+  /**
+   * After a failover, the promoted server may have no slot for this generation. If it `succeeds` the position, which means that
+   * it was promoted with all of the archived log, the generation continues there on a new slot. If the server no longer has the
+   * log after the position, the slot is dropped again, because it would retain log for nothing.
+   */
   async function resume(generation: number, position: string): Promise<LogFollower | undefined> {
     const follower = await follow(generation, position)
     if (follower || (await relationTo(generation, position)) !== 'succeeds') return follower
@@ -148,12 +160,14 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     if (existsSync(path)) {
       throw new InvalidArgumentError(`"${path}" exists; expected a new folder to restore into`)
     }
+    // The scratch folder is beside the target, so that one rename makes the finished folder appear.
     await inScratchFolder(dirname(path), async (folder) => {
       await recover(recovery, { folder, isKept: true }, async (server) => {
         await reportUnlogged(recovery, server)
         await finishRestore(recovery, server)
       })
       const data = join(folder, 'data')
+      // The id tells this restore from others of the same backup, which get the same timeline (see `lineage.ts`).
       await writeDataFile(data, restoreIdFile, runtime.random.id('backup'))
       await rename(data, path)
       await syncFolder(path)
@@ -198,7 +212,8 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   const drill = (recovery: Recovery, inspect?: (server: RecoveredServer) => Promise<unknown>) =>
     inScratchFolder(scratchFolder, async (folder) => {
       await recover(recovery, { folder, isKept: false }, async (server) => {
-        // A prepared transaction keeps its locks for ever.
+        // The dump is discarded: its purpose is to read every table. It needs a lock timeout, because a restored prepared
+        // transaction keeps its locks for ever.
         await server.runClient(
           'pg_dump',
           '--lock-wait-timeout=60s',
@@ -216,6 +231,8 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
         env: await buildEnvironment(pool, folder),
         signal,
       })
+      // The order matters: the restored moment must lie between the two readings of the live database. Only the rows that are
+      // the same in both readings must then be in the restore (see `comparison.ts`).
       const horizon = Number(await queryColumn(horizonSql))
       const before = await readChecksums(live.queryCanonical, horizon)
       const recovery = await archived()

@@ -1,6 +1,11 @@
 /**
  * Checks that a server is still the primary. A former primary keeps its slot and accepts the heartbeat, so its log
  * would otherwise seem to cover times at which the commits went to another server.
+ *
+ * No single check finds every former primary, so the backup combines three. `followPrimary` picks the newest primary among the
+ * hosts of a URL. `requireWritable` refuses a server that has become a standby, or is fenced: made read-only with
+ * `default_transaction_read_only`. `requireStandbys` refuses one whose synchronous standbys have left. An unfenced former
+ * primary with only asynchronous standbys passes the last two.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { UnavailableError } from '../../../core/errors/errors.ts'
@@ -13,9 +18,15 @@ import { unwrapPool } from '../server/url-pool.ts'
 const readOnlyState = '25006'
 
 /**
- * It raises the error of a read-only server, after which the driver reconnects, and so follows a proxy or a DNS name.
+ * Raises the error of a read-only server, after which the driver reconnects, and so follows a proxy or a DNS name.
  *
- * A session does not see a later ALTER DATABASE. A setting of its role or client is no fence, but hides ALTER SYSTEM.
+ * The session's own value of `default_transaction_read_only` is not enough to find a fence:
+ *
+ * - A session does not see an ALTER DATABASE that ran after it connected. So `pg_db_role_setting` is read first, and the
+ *   session's value is the fallback.
+ * - A value that was set for the role, by the client or in the session is not a fence, and overrides that of the database. It
+ *   also hides the value of ALTER SYSTEM. In that case the `select` finds no row, and the fence is read from
+ *   `postgresql.auto.conf`, where ALTER SYSTEM stores it.
  */
 const requireWritableSql = `do $$ declare fence text; begin
   if pg_is_in_recovery() then
@@ -35,12 +46,19 @@ const requireWritableSql = `do $$ declare fence text; begin
   end if;
 end $$`
 
+/**
+ * The end of the log, and how many standbys must confirm a commit: 2 for `ANY 2 (a, b, c)`, and 1 for a plain list of names. It
+ * has no row if commits wait for no standby.
+ */
 const quorumSql = `select pg_current_wal_flush_lsn()::text as position,
     coalesce(substring(names from '(?i)^ *(?:any|first)? *([0-9]+) *[(]'), '1')::int as needed
   from current_setting('synchronous_standby_names') names
   where names <> '' and current_setting('synchronous_commit') not in ('off', 'local')`
 
-/** A role without `pg_read_all_stats` sees only the names of the standbys that are connected. */
+/**
+ * Counts the synchronous standbys that have written the log up to `$1`. For a role without `pg_read_all_stats`, `state` and the
+ * positions are null. Then it counts the connected standbys whose names occur in the setting, or all of them for `*`.
+ */
 const confirmingSql = `select count(*)::int as count
   from pg_stat_replication, lower(current_setting('synchronous_standby_names')) names
   where case when state is not null then sync_priority > 0 and write_lsn >= $1::pg_lsn
@@ -88,7 +106,11 @@ export async function listAddresses(pool: PgPool): Promise<readonly string[]> {
   return host ? [`${host.replace(/^\[(.*)\]$/, '$1')}:${port || 5432}`] : []
 }
 
-/** A deposed primary that nothing has fenced yet shows only in this: its synchronous standbys have left. */
+/**
+ * Waits until enough synchronous standbys confirm the log as it is now. After a failover they follow the new primary, which is
+ * the only sign of a deposed primary that nothing has fenced yet.
+ * @throws {UnavailableError} too few confirm within `confirmWithinMs`.
+ */
 export async function requireStandbys(
   { clock, timers }: Runtime,
   { query }: PostgresConnection,

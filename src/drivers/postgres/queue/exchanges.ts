@@ -1,5 +1,13 @@
 /**
  * Sends the exchanges of all queue consumers of a store. Those of one event loop tick share a statement.
+ *
+ * An exchange is one call of `holdfast_queue_exchange` (in `../routines/queues.sql`), which settles messages, renews the
+ * consumer's lease, and takes up to `take` new messages. `done` lists the finished messages without an ordering key, `others`
+ * is the JSON of all other settlements, and `left` counts the messages that the consumer still holds afterwards.
+ *
+ * `createSharedStatement` decides between the two forms. `alone` passes one exchange as parameters. `shared` passes several as
+ * a JSON array, calls the function for each in that order, and labels each row of the result with the index `n` of its
+ * exchange. In both, a paused queue takes 0 messages, but still settles and renews.
  */
 import type { Timers } from '../../../core/runtime/clock.ts'
 import type { SqlExchange, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
@@ -39,7 +47,10 @@ const statements = {
   lateral holdfast_queue_exchange(a.queue, a.consumer, ${sharedArguments}, a.channel, a.name, a.scan) e`,
 }
 
-/** A consumer that holds nothing has no heartbeat to lose. */
+/**
+ * The consumer holds no messages and settles none. If its heartbeat is late, no message is redelivered, so its exchange does
+ * not need the `urgent` connection.
+ */
 const isIdle = ({ left, done, others }: Exchange): boolean =>
   left === 0 && done.length === 0 && others === null
 
@@ -52,6 +63,7 @@ const weight = {
   max: 2_000,
 }
 
+/** A scan position lets the next exchange skip dead row versions at the front of the index (see `scan-positions.ts`). */
 function rememberPosition(
   scan: Scan | undefined,
   { queue }: Exchange,
@@ -71,7 +83,9 @@ export function createExchangeSender(
     timers,
     weight,
     sharesWithinQueue: (exchange) => isIdle(exchange) && countConsumers() > 1,
-    // A queue's keys are locked in order, and before its row. So only its first exchange in a statement may settle keys.
+    // To avoid deadlocks, a transaction locks the ordering keys of a queue in a fixed order, and before the queue's own row. A
+    // second exchange of that queue which settles keys would break this order. So a statement has at most one exchange with
+    // `others` for each queue (`keyOf`), and runs it before the rest of that queue (`rankOf`).
     keyOf: ({ queue, consumer, others }) => (others === null ? consumer : `queue ${queue.id}`),
     rankOf: ({ others }) => (others === null ? 1 : 0),
     async sendAlone(exchange) {

@@ -1,6 +1,16 @@
 /**
  * A push consumer. RabbitMQ delivers up to the prefetch count, and redelivers unacknowledged messages when the channel closes.
  * The consumer resubscribes after a lost channel. `deliveries.ts` has the states of a delivery, and `settlements.ts` settles it.
+ *
+ * The receiver is the code that runs the handlers. It never has more than `inFlightMax` deliveries, and the rest wait here. A
+ * retry or a dead letter is settled by publishing a copy and then acknowledging the original. If the copy cannot be stored, the
+ * original stays unacknowledged, and is called held.
+ *
+ * The prefetch count of the channel is `#prefetch`, less the deliveries of a lost channel that the receiver still has, plus the
+ * held ones. For example, with `inFlightMax` 10 and three handlers still running from a lost channel, the new channel starts
+ * with 7, and grows to 10 as they settle. Two held messages then raise it to 12, so that all ten handlers still get work.
+ *
+ * Every delivery passes `#onMessage` once and `#finish` once, and `#unfinishedCount` counts those in between.
  */
 
 import type {
@@ -67,9 +77,10 @@ export class Consumer implements Inflow {
   readonly #settle: ReturnType<typeof createSettler>
   readonly #beginStop = (): void => this.#stopping.abort()
   readonly #newMessageId = (): string => this.#options.runtime.random.id('foreign-message')
+  /** The current channel. It is `undefined` before the first one, and between a lost one and the next. */
   #subscription: Subscription | undefined
   #unfinishedCount = 0
-  /** What `takeLimit` has allowed so far. */
+  /** `inFlightMax`, or with a `takeLimit`, as much of it as that limit has allowed so far. It never shrinks. */
   #prefetch: number
   #isTopUpScheduled = false
 
@@ -108,6 +119,8 @@ export class Consumer implements Inflow {
     const delivery = this.#deliveries.handling.get(receipt)
     if (delivery === undefined) return 'lost'
     this.#deliveries.setState(delivery, stateDuring(settlement))
+    // The server refills the freed capacity by itself after the acknowledgement. A top-up is needed only if a delivery already
+    // waits here, or if this one came from a lost channel, for which the prefetch count was reduced.
     if (this.#deliveries.waiting.length > 0 || delivery.from !== this.#subscription) this.#topUp()
     return this.#settle(delivery, settlement)
   }
@@ -121,6 +134,7 @@ export class Consumer implements Inflow {
     return this.#stopping.signal.aborted
   }
 
+  /** Subscribes, and again with backoff whenever the channel is lost, until the consumer stops. */
   async #run(): Promise<void> {
     const { runtime, queue } = this.#options
     for (let failures = 1; !this.#isStopping; failures++) {
@@ -190,7 +204,8 @@ export class Consumer implements Inflow {
     this.#options.addInFlight(1)
     this.#unfinishedCount += 1
     this.#deliveries.add(delivery)
-    // A copy stores the attempt that crashed. Without it, a poison message would never reach `attemptsMax`.
+    // A classic queue does not count redeliveries, so a message that crashes its process would never reach `attemptsMax`. It is
+    // therefore replaced by a copy that records the crashed attempt, before any handler sees it.
     const needsCopy = isUncountedRedelivery(raw) && queue.existing?.retries !== 'hold'
     if (needsCopy) this.#handBack(delivery, 'replacing')
     else if (this.#isStopping) this.#handBack(delivery, 'settling')
@@ -233,6 +248,7 @@ export class Consumer implements Inflow {
 
   #hold(delivery: PendingDelivery): void {
     this.#held.add(delivery)
+    // The copy may take long now, so the deliveries that waited for the replacement are let through.
     if (isBeingReplaced(delivery)) this.#deliveries.setState(delivery, 'settling')
     this.#topUp()
   }
@@ -244,6 +260,7 @@ export class Consumer implements Inflow {
 
   #finish(delivery: PendingDelivery): void {
     const wasHeld = this.#held.delete(delivery)
+    // The extra prefetch may end, or deliveries that waited for this one may start. `#topUp` runs after this call.
     if (wasHeld || isBeingReplaced(delivery)) this.#topUp()
     this.#deliveries.setState(delivery, 'finished')
     this.#unfinishedCount -= 1
@@ -276,7 +293,10 @@ export class Consumer implements Inflow {
     current.setExtraPrefetch(Math.min(this.#held.size, heldMax))
   }
 
-  /** The prefetch count cannot be lowered, and each increase costs a further consumer, so it at least doubles. */
+  /**
+   * Asks `takeLimit` how many messages it allows now. Each increase of the prefetch count adds an AMQP consumer to the channel
+   * and cannot be undone, so the count grows only if it can at least double, or reach `inFlightMax`.
+   */
   #growPrefetch(): void {
     const { takeLimit, inFlightMax } = this.#options
     if (takeLimit === undefined || this.#prefetch === inFlightMax) return

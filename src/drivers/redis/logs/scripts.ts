@@ -8,6 +8,16 @@
  *   start is one position for all partitions, or a comma-separated list with one for each.
  * - `members:G` (sorted set): the group's members by expiry time.
  * - `holders` (hash): its fields are the groups whose unread entries outlive `retainMs`.
+ *
+ * A position is a stream id followed by the entry's number, as `time-sequence-number`. The parts are padded with zeros, so Lua
+ * can compare positions as strings. A reader that finds a gap in the numbers knows that retention has deleted entries.
+ *
+ * The fields of partition 3 in `group:G` are `3:epoch`, `3:owner`, `3:until` and `3:position`. The epoch is a fencing token. It
+ * grows whenever the partition is taken or released, and a commit counts only with the current one.
+ *
+ * Redis returns a stream entry as `{ id, { 'n', number, 'e', text } }`, so `entry[2][2]` is its number and `entry[2][4]` its
+ * text. A notification is `e` with the partitions that have new entries, or `m` with a group whose members or owners have
+ * changed. It is sent with `pcall`, so that a refused PUBLISH does not fail the script.
  */
 import { allowOom } from '../server/out-of-memory.ts'
 
@@ -78,9 +88,17 @@ return now`
  *
  * KEYS: group, members. ARGV: member, ttlMs, partitions, where a new group starts (`newest`, or a stored start), channel,
  * group, how many partitions the member keeps; then the number and epoch of each partition it holds, the kept ones first.
+ * Returns the share, the renewed partitions, the number, epoch and position of each newly taken one, and the group's start.
  *
- * A start position that is created here has the largest entry number, so that no later entry is reported as missed. Epochs
- * start at the current time, so that they still grow if Redis has lost the group.
+ * 1. It creates the group if it is missing. The start for `newest` has the largest entry number, so that no later entry is
+ *    reported as missed.
+ * 2. It removes expired members, and computes the share from the member's rank by name. With 8 partitions and 3 members, the
+ *    shares are 3, 3 and 2.
+ * 3. It renews the kept partitions. Those that the member is giving up are `mine` too, so they are neither renewed nor taken
+ *    again.
+ * 4. It takes partitions whose lease is missing or has expired. It also takes one that is stored as this member's but was not
+ *    listed with its current epoch, as after a lost reply. Epochs start at the current time, so that they still grow if Redis
+ *    has lost the group.
  */
 export const heartbeatScript: string = allowOom(`${readClock}
 local GROUP, MEMBERS = KEYS[1], KEYS[2]

@@ -5,6 +5,18 @@
  * Release 0.2 ignored the prefix and wrote only the format marker. Such a namespace keeps its unprefixed keys until `holdfast
  * migrate` moves them. The prefix marker is `new` if a later release created the namespace, or else `moving` or `moved`
  * followed by the prefix.
+ *
+ * The markers without the prefix, as a client with the prefix `app:` finds them (the format is 1):
+ *
+ *     format   prefix marker   meaning
+ *     none     none            nothing is stored without the prefix: `settled`
+ *     1        new             a later release stored it for a client without a prefix: `settled`
+ *     1        none            release 0.2 stored it: `unprefixed`, or `both` if there is also a format marker under `app:`
+ *     2        moving app:     `prefix-move.ts` is renaming the keys, or was interrupted: `moving`
+ *     2        moved app:      the keys are under `app:` now: `settled`
+ *
+ * The move raises the format marker that it leaves behind only to keep every release away from the old keys. So
+ * `findFormatError` looks at the prefix marker before it reports a newer format.
  */
 import {
   ConfigurationError,

@@ -1,6 +1,13 @@
 /**
  * Keeps a row that another transaction holds from stalling the rest of its batch. The batch is sent with a short lock
  * timeout and split until the blocked request is alone. That one is retried on the side, on a bounded number of connections.
+ *
+ * Example: the batch is [a, b, c, d], and another transaction holds the row of c. The batch times out, and has applied nothing.
+ * [a, b] then succeeds, [c, d] times out, c times out alone and is set aside, and d succeeds. The batch is now finished, with a
+ * promise as the response of c. Later requests with the key of c queue behind it without being sent, which keeps their order.
+ *
+ * A key is in `blocked` exactly while it is in `retryQueue` or one of the `retryRoundRobin` loops is retrying it. `connections`
+ * counts those loops.
  */
 
 import { isRefusedValue, type SendBatch } from '../../../core/primitives/calls/batcher.ts'
@@ -15,7 +22,11 @@ export interface BlockedRequestsOptions<Request, Response> {
   keyOf(request: Request): string
 }
 
-/** `batch` is longer than the driver's own transactions hold a row, and shorter than Postgres's `deadlock_timeout`. */
+/**
+ * The lock timeouts of a first attempt (`batch`), of the halves of a batch that has timed out (`part`), and of requests that
+ * were set aside (`retry`). `batch` is longer than the driver's own transactions hold a row, and shorter than Postgres's
+ * `deadlock_timeout`. `part` is short, because the rest of the batch waits for it at each level of the split.
+ */
 export const lockTimeoutsMs = { batch: 250, part: 25, retry: 200 } as const
 /** After this time a blocked request fails with its lock timeout, which is `not-applied`. */
 const blockedMsMax = 5_000
@@ -79,7 +90,10 @@ export function isolateBlocked<Request, Response>(
     connections -= 1
   }
 
-  /** Removes the requests that it settles. */
+  /**
+   * Sends the oldest requests of one key once, and removes those that it settles. Others may be appended to `waiting`
+   * meanwhile.
+   */
   async function retry(
     waiting: BlockedRequest<Request, Response>[],
     count = retrySizeMax,
@@ -93,7 +107,10 @@ export function isolateBlocked<Request, Response>(
       for (const [index, entry] of waiting.splice(0, part.length).entries())
         entry.resolve(responses[index] as Response)
     } catch (error) {
+      // Any one of them may be the invalid one, so only the first is sent now. The rest follow in later turns.
       if (isRefusedValue(error) && part.length > 1) return retry(waiting, 1)
+      // After a lock timeout, the requests up to the last overdue one fail, and the others stay. Any other error fails all that
+      // were sent.
       const failedCount = isLockTimeout(error)
         ? waiting.findLastIndex(({ deadline }) => deadline.hasPassed) + 1
         : part.length
@@ -101,6 +118,10 @@ export function isolateBlocked<Request, Response>(
     }
   }
 
+  /**
+   * Never rejects: a request that fails gets a rejected promise as its response.
+   * @param deadline set once an enclosing batch has had a lock timeout. All its parts share that deadline.
+   */
   async function sendPart(
     part: readonly Request[],
     deadline?: { readonly hasPassed: boolean },
@@ -123,6 +144,7 @@ export function isolateBlocked<Request, Response>(
         return part.map(() => handledRejection(error))
       const until = isBlocked ? (deadline ?? newDeadline()) : deadline
       const middle = Math.ceil(part.length / 2)
+      // The halves are sent one after the other, so that requests with the same key keep their order.
       return [
         ...(await sendPart(part.slice(0, middle), until)),
         ...(await sendPart(part.slice(middle), until)),

@@ -1,6 +1,17 @@
 /**
  * Transaction control inside work that Holdfast commits. A helper's own `BEGIN` … `COMMIT` would end the outer transaction,
  * so it becomes a savepoint. Pure: it rewrites SQL text.
+ *
+ *     the work runs                      the server gets
+ *     BEGIN                              SAVEPOINT holdfast_nested_1
+ *     COMMIT, after that BEGIN           RELEASE SAVEPOINT holdfast_nested_1
+ *     ROLLBACK, after that BEGIN         ROLLBACK TO SAVEPOINT holdfast_nested_1
+ *     COMMIT without a BEGIN             a no-op; Holdfast commits when the work ends
+ *     ROLLBACK without a BEGIN           a no-op; `isRolledBack` then prevents the commit
+ *     CREATE TABLE … on MySQL            nothing: it would commit implicitly, so `rewrite` throws
+ *
+ * The patterns are matched against the code of one statement, from which the lexer has removed comments and quoted text. Only
+ * `plainPattern` sees the raw text. A statement that no pattern matches is sent unchanged, like the work's own savepoints.
  */
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
@@ -61,13 +72,13 @@ const commitsImplicitly: Readonly<Record<SqlDialect, RegExp | undefined>> = {
   mysql: new RegExp(`^(?:${mysqlCommits.map(({ source }) => source).join('|')})\\b`, 'is'),
   sqlite: undefined,
 }
-/** Any value but a literal "off" may turn it on. */
+/** Turning `autocommit` on commits the transaction. Any value but a literal `0`, `off` or `false` may turn it on. */
 const enablesAutocommit =
   /(?:^set|,)\s*(?:(?:session|local)\b\s*|@@(?:(?:session|local)\s*\.\s*)?)?autocommit\s*:?=(?!\s*(?:0|off|false)\s*(?:,|$))/i
-/** MariaDB runs the statement after this prefix. */
+/** MariaDB's `SET STATEMENT x = 1 FOR …` runs the statement after this prefix, so that statement is the one to classify. */
 const setStatement = /^set\s+statement\b.*?\bfor\b\s*/is
 
-/** After an error, Postgres accepts only an empty statement. */
+/** The one for Postgres is empty, because after an error in the transaction Postgres would refuse even a `SELECT 1`. */
 const noOpSql: Readonly<Record<SqlDialect, string>> = {
   postgres: '/* deferred */',
   mysql: 'DO 0',
@@ -75,6 +86,7 @@ const noOpSql: Readonly<Record<SqlDialect, string>> = {
 }
 
 export function transactionControl(dialect: SqlDialect): TransactionControl {
+  /** How many of the work's own `BEGIN`s are open. */
   let depth = 0
   let isRolledBack = false
 
@@ -85,7 +97,8 @@ export function transactionControl(dialect: SqlDialect): TransactionControl {
       const action = verb === 'commit' ? 'RELEASE' : 'ROLLBACK TO'
       return `${action} SAVEPOINT holdfast_nested_${depth--}`
     }
-    // Both take effect when the work ends.
+    // The work has no `BEGIN` open, so this `COMMIT` or `ROLLBACK` means the outer transaction. It is deferred until the work
+    // ends.
     isRolledBack ||= verb === 'rollback'
     return noOpSql[dialect]
   }
@@ -124,6 +137,8 @@ export function rolledBackByWork(): InvalidArgumentError {
 /** The statements of the text, if one of them controls a transaction. */
 function findControlStatements(dialect: SqlDialect, sql: string): readonly Statement[] | undefined {
   if (plainPattern.test(sql)) return undefined
+  // The split at `;` also cuts the body of a trigger or routine apart. Its closing `END` must not be taken for a `COMMIT`, so
+  // nothing up to and including that `END` gets a verb.
   let isInBody = false
   const statements = splitSql(sql, dialect, ';').map(({ text, code }): Statement => {
     const words = dialect === 'mysql' ? mysqlWords(text, code) : code.trim()
@@ -134,7 +149,10 @@ function findControlStatements(dialect: SqlDialect, sql: string): readonly State
   return statements.some(({ verb }) => verb !== undefined) ? statements : undefined
 }
 
-/** The code of a statement. In `SET`, a variable and its value may be quoted. */
+/**
+ * The code of a statement. In `SET`, a variable and its value may be quoted, as in ``SET `autocommit` = 'OFF'``. Those two
+ * words are therefore unquoted, and any other quoted text becomes white space.
+ */
 function mysqlWords(text: string, code: string): string {
   if (!/^\s*set\b/i.test(code)) return code.trim()
   const unquote = ({ kind, text }: SqlToken): string =>
@@ -150,6 +168,7 @@ function parseVerb(dialect: SqlDialect, words: string): Verb | undefined {
     dialect === 'sqlite' ? words.replace(/\btransaction\s+(?!to$)\S+$/i, 'transaction') : words
   if (beginPattern.test(unnamed)) return 'begin'
   const end = endPattern.exec(unnamed)?.[1]?.toLowerCase()
+  // `END` is a synonym of `COMMIT` only in Postgres and SQLite. In MySQL it closes a block.
   if (end === 'end' && dialect === 'mysql') return undefined
   if (end !== undefined) return end === 'commit' || end === 'end' ? 'commit' : 'rollback'
   if (dialect === 'mysql' && /^set\b/i.test(words) && enablesAutocommit.test(words))

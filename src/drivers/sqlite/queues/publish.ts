@@ -1,6 +1,22 @@
 /**
  * The statements that publish messages. Each message is inserted separately, and then the whole batch is added to the state
  * tables.
+ *
+ * A message's `number` is its key and its place in the order. The batch first advances `next_number` by its count of messages.
+ * If that gives 103 for three messages, they get the offsets 3, 2 and 1, and so the numbers 100, 101 and 102. A duplicate
+ * inserts no row and leaves its number unused. The later statements find the new rows by that range of numbers.
+ *
+ * Each new message then gets its state (the tables begin with `holdfast_queue_`):
+ *
+ * - `dead`, if its ordering key is parked, which means that an earlier message of that key has failed for good.
+ * - Otherwise `lane`, if it has a key. A lane lists the pending messages of one key, and only the first may be ready.
+ * - `ready`, if it has no delay, and either has no key or is the first of its lane.
+ * - `delayed`, if it has a delay. Such a message never has a key.
+ *
+ * A batch cannot branch, so a message with `once: 'remembered'` takes three statements that are linked by `changes()`, the
+ * number of rows that the previous write changed. `RECORD_ID` changes a row only if the id is new or has expired. The insert
+ * runs only if it did. `READ_DIGEST` gives a row only if the insert did not run. Nothing may come between the three, and
+ * `parsePublishResults` relies on their order.
  */
 import { isOtherMessage } from '../../../core/ports/data/message-digest.ts'
 import type { Published, QueueMessage } from '../../../core/ports/queue-store.ts'
@@ -25,12 +41,15 @@ const STORE = `
   FROM holdfast_counter c WHERE c.id = 1`
 
 const storeOnce = {
-  // It directly follows `RECORD_ID`.
+  // `changes()` is that of `RECORD_ID`, which directly precedes this statement.
   remembered: `${STORE} AND changes() = 1`,
   'while-waiting': `${STORE} AND NOT EXISTS (${selectWaiting('?2', '?6')})`,
 } as const
 
-/** `number` holds the negated digest, or 0. Release 0.6 stores the message's number there, which is positive. */
+/**
+ * The column `number` holds the negated digest of the message, or 0. The digest tells a repeated message from another one that
+ * reuses its id. Release 0.6 stores the message's number there, which is positive, and so is never taken for a digest.
+ */
 const RECORD_ID = `
   INSERT INTO holdfast_queue_seen (queue, id, number, until_ms)
   SELECT q.id, ?2, -?3, c.clock_ms + q.retain_ms

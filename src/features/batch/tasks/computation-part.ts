@@ -1,6 +1,14 @@
 /**
  * Implements `begin`, `run`, `wait`, `find` and `cancel` for computations, with a coordinator and a worker in each started
  * process.
+ *
+ * A computation is one run of a batch job. It is stored as a decision: a record that one process owns at a time, that has a
+ * state (here the plan and the progress), and that gets its outcome once. The node's decision runner finds such records and
+ * passes each to the code for its `kind`, which here is the coordinator (`coordinator.ts`). The coordinator hands tasks to the
+ * workers (`worker.ts`) through the task table.
+ *
+ * So `begin` only stores the plan, `wait` waits for the record's outcome, and `cancel` tries to set that outcome first. Any
+ * process can call them, also one that is not started.
  */
 
 import { errorFields } from '../../../core/errors/describe-error.ts'
@@ -91,7 +99,8 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
 
   function keyOf(id: string): string {
     requireText(`id for the ${subject}`, id, 200)
-    // Not this part's signal: it stops together with workers whose code may still call it.
+    // This checks the signal of the node's runner, which stops after the workers. This part stops together with other
+    // workers, whose handlers may still begin or await a job while they drain.
     shared.signal.throwIfAborted()
     return kind.prefix + id
   }
@@ -107,9 +116,12 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
   /** Returns the existing computation if another caller created this id first. */
   async function create(id: string, input: ComputationPlan['input']) {
     const { plan, pages } = await createPlan(definition, input)
+    // A large input has its list of files in separate records, the pages. They are stored first, because a coordinator may
+    // start as soon as the decision exists.
     await tasks.createPages(plan.key, pages)
     const begun = await (await open()).open(kind, id, () => ({ plan }))
     if (begun.status === 'created') return undefined
+    // The decision exists already. Unless its plan is this call's own, no task will read the pages stored above.
     if (pages.length > 0 && begun.decision.state?.plan?.key !== plan.key)
       await tasks.removeAll(plan.key).catch(() => {}) // They also expire.
     return begun.decision
@@ -131,6 +143,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
       const message = `the job "${id}" may go on, but the wait has ended: ${reasonOf(cause)}`
       throw new OutcomeUnknownError(message, { cause, details: { id } })
     })
+    // Repeating an id with the same input joins the existing job. A job without a stored plan has no input to compare.
     const stored = toStoredForm(input).input
     if (JSON.stringify(existing?.state?.plan?.input ?? stored) === JSON.stringify(stored))
       return { id }
@@ -151,7 +164,8 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     const result = await waiters.wait(key, signal).finally(hide)
     if (!program.queryOf || 'output' in result || result.failure.outcome !== 'not-applied')
       return result
-    // A cancellation or a timeout does not wait for the engine, which may complete a write all the same.
+    // A cancellation or a timeout does not wait for the SQL engine, which may complete a write all the same. For a statement
+    // that writes, the outcome `not-applied` therefore becomes `unknown`.
     const input = (await limitRead(node, signal, () => read(key)))?.state?.plan?.input
     if (input?.format !== 'sql' || !input.writes) return result
     const message = `${result.failure.message}; its statement may have taken effect`
@@ -190,10 +204,12 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
       const result: Completion<Stored> = toFailure(
         new CancelledError(`the job was cancelled: ${reason}`),
       )
+      // The first outcome wins, so a job that has ended keeps its own. `followUp` makes a coordinator clean up afterwards.
       const decided = await shared.admit(async () =>
         (await stored()).decide(key, result, { followUp: true }),
       )
-      // A coordinator in another process notices at its next heartbeat.
+      // A coordinator in this process is made to renew its ownership now, and so sees the outcome. One in another process sees
+      // it at its next heartbeat.
       await runner
         ?.owned(key)
         ?.extend()

@@ -1,6 +1,12 @@
 /**
- * Has hyparquet convert values to their logical types, and assemble lists, maps and structs. It decodes whole pages, and a page
- * can hold a whole row group. So it is given small pages that are made here, as the row group of a file in memory.
+ * Has hyparquet convert values to their logical types, and assemble lists, maps and structs. hyparquet decodes only whole
+ * pages, and a page can hold a whole row group, which may not fit into the heap. So this file encodes small pages itself, and
+ * `readColumn` presents them to hyparquet as the only row group of a made-up file in memory.
+ *
+ * That happens in two steps. `convertValues` turns the bytes of one leaf into values, such as strings or dates. For a nested
+ * column, `assembleRows` then builds the rows from those values and their levels. For an optional list of strings, the values
+ * `a`, `b` and `c` with the repetition levels 0, 1 and 0 give the rows `['a', 'b']` and `['c']`. `column-reader.ts` explains
+ * the levels.
  */
 
 import type { FileMetaData, ParquetReadOptions, SchemaElement, SchemaTree } from 'hyparquet'
@@ -64,8 +70,11 @@ export async function convertValues(
 }
 
 /**
- * The leaves hold converted values already. So each is relabelled as a date of 64 bits, which no file has, and holds the index
- * of its value for the parser of dates.
+ * Builds the rows of a nested column from values that are already converted, and that a page therefore cannot hold.
+ *
+ * The values are collected in `all`, and the pages hold their indexes instead. Each leaf is declared as an INT64 with the type
+ * DATE, so hyparquet passes each index to the parser `dateFromDays`, which returns the value. An index is a bigint. A real
+ * date, as hyparquet finds inside a variant, is a number, and goes to the original parser.
  */
 export function assembleRows(
   { library, parsers }: Converter,
@@ -96,6 +105,7 @@ export function assembleRows(
   return readColumn(converter, withIndexLeaves(column), chunks, rows, true)
 }
 
+/** The schema of the column in the flat, depth-first form of Parquet, with each leaf declared as `assembleRows` needs it. */
 function withIndexLeaves({ element, children }: SchemaTree): SchemaElement[] {
   if (children.length > 0) return [element, ...children.flatMap(withIndexLeaves)]
   const { name, repetition_type = 'OPTIONAL' } = element
@@ -108,6 +118,10 @@ interface Chunk {
   readonly page: Uint8Array
 }
 
+/**
+ * Reads one top-level column from a file that consists only of these pages. The metadata is passed in, so it needs no footer.
+ * @param utf8 whether byte arrays without a logical type become strings.
+ */
 async function readColumn(
   { library, parsers }: Converter,
   elements: readonly SchemaElement[],

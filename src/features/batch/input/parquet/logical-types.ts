@@ -1,8 +1,12 @@
 /**
  * Parquet types that hyparquet rounds or refuses: wide decimals, intervals, BSON, and bytes that are not text.
  *
- * hyparquet has no parser option for decimals and intervals. They are relabelled as dates, whose parser then gets their raw
- * values. A real date is a number, so the two cannot be confused.
+ * hyparquet has no parser option for decimals and intervals, but it passes every value of the type DATE to the parser
+ * `dateFromDays` unchanged. So `relabel` declares them as dates in the metadata, and `createParsers` decodes them. A real date
+ * is an INT32 and arrives as a number. A relabelled value arrives as a bigint or as bytes, so the two cannot be confused.
+ *
+ * Example: the id 9007199254740993 in a DECIMAL(20, 0) column would be rounded to 9007199254740992. Relabelled, it arrives as
+ * bytes, and is returned as a bigint.
  */
 import type { FileMetaData, SchemaElement } from 'hyparquet'
 import { strictDecode, utf8 } from '../../../../core/runtime/reading/encoding.ts'
@@ -21,16 +25,23 @@ const dictionaryMax = 2_048
 /** Changes the metadata. @returns the top-level columns in their order. */
 export function relabel({ schema }: FileMetaData): Map<string, RawKind> {
   const columns = new Map<string, RawKind>()
+  // The schema is a tree, flattened depth first, with the root at index 0. Each round takes the subtree of one top-level
+  // column, `first` up to `end`. `open` counts the elements of that subtree that are announced but not yet passed.
   for (let first = 1, end = 1; first < schema.length; first = end) {
     for (let open = 1; open > 0 && end < schema.length; end++)
       open += (schema[end]?.num_children ?? 0) - 1
     const elements = schema.slice(first, end)
-    // One parser serves a whole column. Of several scales in a struct, the least is the likeliest to hold ids.
+    // One parser serves all leaves of a column, and is not told the leaf, so only one kind can be relabelled. An interval wins,
+    // because hyparquet refuses it. Otherwise the smallest scale does, as the likeliest to hold ids. hyparquet converts the
+    // other decimals itself, and may round them.
     const kinds = elements.map(kindOf)
     const scales = kinds.filter((candidate) => typeof candidate === 'number')
     const kind = kinds.includes('interval') ? 'interval' : scales.sort((a, b) => a - b)[0]
     for (const [index, element] of elements.entries()) {
+      // hyparquet refuses BSON. Without the label, it is a plain byte array.
       if (element.converted_type === 'BSON') delete element.converted_type
+      // A map is followed by its repeated group and then by its key. Without the label, it is read as that group of keys and
+      // values, and not as an object.
       if (element.converted_type === 'MAP' && isObject(elements[index + 2]))
         delete element.converted_type
       if (kind === undefined || kinds[index] !== kind) continue
@@ -49,6 +60,7 @@ const isObject = (key: SchemaElement | undefined): boolean =>
     `${key?.converted_type ?? key?.logical_type?.type ?? key?.type}`,
   )
 
+/** A number holds up to 15 digits exactly, so narrower decimals are left to hyparquet. An INT32 would pass for a real date. */
 function kindOf({ converted_type, precision = 0, scale = 0, type }: SchemaElement): RawKind {
   if (converted_type === 'INTERVAL') return 'interval'
   return converted_type === 'DECIMAL' && precision > 15 && type !== 'INT32' ? scale : undefined
@@ -64,7 +76,8 @@ export function createParsers(
   let strings = 0
 
   function decodeDecimal(unscaled: bigint): unknown {
-    // Dividing numbers would round twice, which changes even small integers.
+    // Only a value with a fraction is divided as a number. A whole value is divided as a bigint, because the conversion and the
+    // division would each round, which can change even a small integer.
     if (unscaled % unit !== 0n) return Number(unscaled) / divisor
     const whole = unscaled / unit
     if (bigIntegers === 'number' || Number.isSafeInteger(Number(whole))) return Number(whole)
