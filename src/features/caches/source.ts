@@ -1,5 +1,15 @@
 /**
- * The source of a cache is the user's `load` and `save`. With write-behind, a journal stands in front of them.
+ * The source of a cache is the user's `load` and `save`. With write-behind, a journal stands in front of them
+ * (`write-behind.ts`): a record for each key whose latest value is not saved yet.
+ *
+ * | options | `write` | a load |
+ * | --- | --- | --- |
+ * | no `save` | absent | calls `load` |
+ * | `save` (write-through) | calls `save`, in place of a leftover value if there is one | prefers a leftover value |
+ * | `save` and `saveEveryMs` (write-behind) | writes the journal | prefers the journal |
+ *
+ * A *leftover* is a value that a process with `saveEveryMs` has put in the journal, as before a deploy that removed that
+ * option. If write-through ignored it, loads would miss that value, and its late save would overwrite a newer one.
  */
 
 import { InvalidArgumentError, isRefusal, outcomeOf } from '../../core/errors/errors.ts'
@@ -64,7 +74,8 @@ export function createSource<Value>(
       } catch (cause) {
         throw escapedError(cause)
       } finally {
-        // A save that ends after its timeout comes after the caller's drop. The shared tier reports a failure.
+        // After a timeout, the caller has already dropped the entry, and a load may since have cached the value from before
+        // this save. So the entry is dropped again. The shared tier reports a failure.
         if (signal.aborted) await drop([storedKey(key)]).catch(() => {})
       }
     }
@@ -86,7 +97,8 @@ export function createSource<Value>(
       await ready()
       await saveCopy(key, copy)
     }
-  // The search for a journal must not be what creates the default SQLite file.
+  // Without an engine for records, a journal would be in the default SQLite file. Write-through looks for leftovers there only
+  // if the cache uses that file anyway, because the lookup would otherwise create it.
   const usesDefaultFile = !node.hasEngine('cache') && coherence !== 'mesi' && copies === undefined
   if (saveEveryMs === undefined && !node.hasEngine('records') && !usesDefaultFile)
     return { load, loadAll, write: writeThrough(saveNow) }
@@ -213,9 +225,10 @@ function createLeftoverLookup(
     try {
       return await limit(store, journal.get(key))
     } catch (error) {
-      // The source may lack a value that the journal has.
+      // An overloaded store is not down, and may hold a newer value than the source, so the call fails.
       if (isStoreOverloaded(error)) throw error
-      // The journal's polls report an outage. Records that can never work hold no journal.
+      // After any other failure the cache goes on without the journal, whose polls report the outage. A store that can never
+      // work holds no leftovers, so it is not asked again.
       const isPermanent = outcomeOf(error) === 'invalid'
       retryAtMs = isPermanent ? Number.POSITIVE_INFINITY : runtime.clock.monotonicMs() + pauseMs
       return undefined

@@ -1,8 +1,16 @@
 /**
- * Chunks: consecutive lines of one stream and one minute, stored as one document of the search port. All of it is a format.
+ * Chunks: consecutive lines of one stream and one minute, stored as one document of the search port. The id, the body and the
+ * indexed values are all stored formats.
  *
- * Ids sort the newest first. A chunk has the id of its last line, then the time of its first line and its number of lines
- * by level. So paging and counting need not fetch it.
+ * A line has the id `TIME-STREAM-POSITION`, where the position is its byte offset. Both numbers are subtracted from `largest`,
+ * so ids sort the newest first. A chunk has the id of its last line, then the time of its first line and its number of lines by
+ * level, joined by dots. So paging and counting need not fetch it.
+ *
+ * The body is a `Header` in JSON, and then the raw lines. The header has a `Row` for each line. These two lines are 5 ms apart:
+ *
+ *     ["web-1","/var/log/api.log","STREAM",[[1767225600000,0,1,7],[5,8,1,5]]]
+ *     started
+ *     ready
  */
 import type { IndexedDocument } from '../../core/ports/search/search-store.ts'
 import type { Batch, CollectedLine } from './batch-reader.ts'
@@ -119,20 +127,26 @@ function numberReader(body: string, start: number): () => number {
   }
 }
 
-/** The oldest first. @param trace in lower case. Lines that do not contain it are left out. */
+/**
+ * Returns the lines, oldest first. It reads the header without parsing its rows as JSON.
+ * @param trace in lower case. Lines that do not contain it are left out.
+ */
 export function parseChunk(body: string, trace = ''): StoredLine[] {
   let end = body.indexOf('\n')
   const [names = ''] = headerNames.exec(body) ?? []
   const [machine, file, stream]: Header = JSON.parse(`${names}[]]`)
+  // Only a header with a service ends in `"]`. The service then follows the `]],` that closes the rows.
   const service =
     body[end - 2] === '"' ? body.slice(body.indexOf(']],', names.length) + 3, end - 1) : ''
   const process: string = service === '' ? processOf(file) : JSON.parse(service)
   const next = numberReader(body, names.length)
-  // U+0130 is the one letter whose lower case is longer.
+  // Offsets in `folded` must be those in `body`. U+0130 is the one letter whose lower case is longer.
   const folded = trace === '' ? body : body.replaceAll('\u0130', 'i').toLowerCase()
   const lines: StoredLine[] = []
   let orderMs = 0
   let position = 0
+  // `end` is the line break before the next line, and `matchAt` the next match from there. An empty trace matches every line.
+  // The rows of skipped lines are read too, because they hold deltas.
   for (let matchAt = folded.indexOf(trace, end); matchAt >= 0 && end < body.length; ) {
     orderMs += next()
     position += next()

@@ -2,6 +2,9 @@
  * Sequences without gaps, as invoices need. A number is taken in the user's transaction, so a rollback returns it.
  *
  * The sequence's row stays locked from `next` until the transaction ends, so take the number last.
+ *
+ * A restore from a backup can set a sequence back, which would issue numbers twice. So the restore leaves *marks* in the table,
+ * and `next` refuses until `continueAfter` has set the last number and removed them.
  */
 
 import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
@@ -50,13 +53,17 @@ export const gaplessSequenceSchema: SqlSchema = {
 }
 
 /**
- * Stored format: a restore adds a row for each sequence, and one that stands for those that it has lost altogether. Their names
- * have no slash, so they cannot clash with a sequence.
+ * Stored format: the names of the marks. The sequence `shop/invoice` gets the row `restored:shop%2Finvoice`. The row `restored`
+ * stops all sequences, including those that the backup lacks, and the first `continueAfter` of any sequence removes it. A mark
+ * has no slash, so it cannot clash with a sequence.
  */
 const restoredMark = 'restored'
 const markOf = (path: string): string =>
   `${restoredMark}:${path.replaceAll('%', '%25').replaceAll('/', '%2F')}`
-/** A restore takes longer. A check in every transaction would make serializable ones conflict across sequences. */
+/**
+ * How often `next` looks for marks. A restore takes longer than this, so the first call after one finds them. A check in every
+ * transaction would make serializable transactions of different sequences conflict.
+ */
 const checkEveryMs = 1_000
 
 /** Makes every sequence of the database refuse `next`. */
@@ -118,6 +125,7 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
   }
 
   function* continueAfter(dialect: SqlDialect, last: bigint): TransactionPart<void> {
+    // The increment creates and locks the row. It is undone before any error, because the caller may still commit.
     const stored = (yield* increment(dialect, path)) - 1n
     yield setStatement(path, last < stored ? stored : last)
     if (last < stored)

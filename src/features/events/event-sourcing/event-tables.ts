@@ -62,6 +62,7 @@ export interface Statements {
   /**
    * As `append`, and replaces the events of all earlier revisions. It changes nothing if the revision is taken.
    * @param row the values of `append`.
+   * @param emptied the new content of the column `events` for each earlier revision, from revision 1.
    */
   erase(row: readonly PartValue[], emptied: readonly string[]): PartStatement
 }
@@ -83,6 +84,11 @@ const eraseOnPostgres = `WITH added AS (${insert}, key), emptied AS (
     WHERE e.aggregate = added.aggregate AND e.key = added.key AND e.revision = body.revision)
   INSERT INTO holdfast_event_pending SELECT aggregate, seq FROM added RETURNING seq`
 
+/**
+ * SQLite cannot insert and update in separate parts of one statement, so this is one upsert. `added` has the erasure's row, or
+ * no row if its revision is taken. The earlier revisions are joined to it and inserted again, and their conflicts replace
+ * `events`.
+ */
 const eraseOnSqlite = `WITH erasure (aggregate, key, revision, id, events, at) AS (VALUES (?, ?, ?, ?, ?, ?)),
     added AS (SELECT * FROM erasure a WHERE NOT EXISTS (
       SELECT 1 FROM holdfast_event e WHERE e.aggregate = a.aggregate AND e.key = a.key AND e.revision = a.revision))
@@ -92,7 +98,13 @@ const eraseOnSqlite = `WITH erasure (aggregate, key, revision, id, events, at) A
     WHERE e.aggregate = a.aggregate AND e.key = a.key AND e.revision = body.key + 1
   ON CONFLICT (aggregate, key, revision) DO UPDATE SET events = excluded.events RETURNING seq, revision`
 
-/** A command that has taken the erasure's revision would get that of the one before, which fails the statement as a duplicate. */
+/**
+ * One upsert: the erasure's row, and a row with an empty id for each earlier revision, whose conflict replaces `events`.
+ *
+ * The erasure's row is the only one with an id. If it conflicts too, a concurrent command has taken its revision, and the
+ * statement must change nothing. `revision - (VALUES(id) <> '')` then gives that command the revision of its predecessor, which
+ * violates the unique index and fails the whole statement.
+ */
 function eraseOnMysql(row: readonly PartValue[], emptied: readonly string[]): PartStatement {
   const stream = row.slice(0, 2)
   return {

@@ -1,6 +1,16 @@
 /**
  * Before a worker retries a job, it records the job's last crash, and decides whether to isolate the job from others that have
  * crashed. A crash is called free if `crashesMax` exempts it from counting as an attempt.
+ *
+ * A crashed attempt stores no end, so the next worker infers the crash from the attempt count, the receipt and the journal.
+ * `claim.job.attempt` is the attempt that is about to start, so the one in question is `attempt - 1`.
+ *
+ * - Without `crashesMax`, a crash uses up an attempt like any other failure.
+ * - With `crashesMax: 2`, each of the first two crashes is stored as a `lost` entry with `isFree`, and the attempt starts again
+ *   under the same number. The third crash fails the job, whatever attempts are left.
+ *
+ * An isolated job does not run together with other suspects in its process, so that they do not crash with it and lose their
+ * attempts (`crash-isolation.ts`). An operator's `retry` starts all counts again.
  */
 
 import type { StoredJob } from '../../../core/ports/jobs/stored-job.ts'
@@ -13,7 +23,10 @@ import { toAttemptEvent } from './events.ts'
 import { failExhaustedJob, lostAttemptError } from './failure.ts'
 import { entriesMax, type JobEntry } from './journal.ts'
 
-/** @returns as `WorkerOptions.beforeRetry`. */
+/**
+ * Runs before the handler of a job that may have run before, and may end the job.
+ * @returns how long to isolate the job, or 0.
+ */
 export async function beforeRetry(config: ConsumerConfig, claim: Claim): Promise<number> {
   const { client, crashesMax } = config
   if (await isStoppedChild(client, claim)) {
@@ -30,6 +43,7 @@ export async function beforeRetry(config: ConsumerConfig, claim: Claim): Promise
     return chooseIsolationMs(crashes, crashes === crashesMax && crashes > 1)
   }
   const isLast = job.attempt === attemptsMax
+  // The journal is not read if there were too few earlier attempts for `chooseIsolationMs` to isolate the job.
   if (job.attempt <= (isLast ? 1 : 2)) return 0
   return chooseIsolationMs(await countConsecutiveCrashes(client, job), isLast)
 }
@@ -46,6 +60,7 @@ function chooseIsolationMs(crashes: number, isLast: boolean): number {
   return isLast ? isolationMaxMs : isolationMsAfter(crashes)
 }
 
+/** Stores a `lost` entry for the previous attempt, unless the journal already says how that attempt ended. */
 async function recordCrash(config: ConsumerConfig, claim: Claim): Promise<void> {
   const { client, crashesMax } = config
   const { id, receipt } = claim.job
@@ -63,19 +78,24 @@ async function recordCrash(config: ConsumerConfig, claim: Claim): Promise<void> 
   const entries = [client.values.encodeEntry(id, 'a crash', lost)]
   const event = { ...toAttemptEvent(config, claim, decoded), attempt, error: lostAttemptError() }
   if (isFree) claim.refundAttempt()
-  // A job that is past its attempts keeps its stored count, so that it cannot start again.
+  // Only a free crash lowers the stored count. A job that is past its attempts must stay so, or it could start again.
   await claim.write(isFree ? { entries, attempt } : { entries })
   client.internals.recorder.count(client.options.name, 'failedAttempts')
   config.events.emit('attemptFailed', () => event)
   if (crashesMax !== undefined && !isFree) await failExhaustedJob(config, claim)
 }
 
+/** Whether the entry has used up its attempt. A free crash has not, so a later crash under the same number is a new one. */
 const endsAttempt = (entry: JobEntry): entry is Extract<JobEntry, { type: 'failed' | 'lost' }> =>
   entry.type === 'failed' || (entry.type === 'lost' && !entry.isFree)
 
 const countFreeCrashes = (entries: readonly JobEntry[]): number =>
   entries.filter((entry) => entry.type === 'lost' && entry.isFree).length
 
+/**
+ * The entries after an operator's last `retry`, or `undefined` if one cannot be decoded.
+ * @param after how many entries to skip at the start of the journal.
+ */
 async function readEntriesSinceRetry(
   client: JobClient,
   id: string,
@@ -99,7 +119,10 @@ export async function readLastFailedAttempt(client: JobClient, job: StoredJob): 
 /** How many entries to read from the end of the journal. */
 const tailLength = 8
 
-/** A past attempt that left no error in the journal has crashed. */
+/**
+ * Counts the attempts since the last one that left an error in the journal, all of which have crashed. Before attempt 5, with
+ * an error of attempt 2, these are attempts 3 and 4. A full journal records no errors, so it shows no crashes.
+ */
 async function countConsecutiveCrashes(
   client: JobClient,
   { id, attempt, entries }: StoredJob,

@@ -6,6 +6,15 @@
  *
  * A key is part of the stored message, which may be encrypted. So the relay keeps the held keys in memory, and a new relay
  * reads them from the dead letters. Their reasons say which hold a key: those of release 0.6 hold none.
+ *
+ * A *lane* is a key together with its destination. Its *head* is the dead letter that holds it, and its *followers* are the
+ * later rows. For example, rows 4, 7 and 9 have one lane, and the destination rejects row 4 for good:
+ * 1. `add` makes row 4 the head. Rows 7 and 9 are then `isBehind`, and `addFollower` moves them to the dead letters.
+ * 2. An operator redrives or discards row 4.
+ * 3. `refresh` finds that a head is gone, and `#load` moves back every follower that has no head before it.
+ *
+ * A batch that was read before step 3 may contain row 12 of that lane, but not rows 7 and 9. So each `#load` begins a new
+ * *epoch*, and the relay stops sending a batch of an earlier one.
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { isHoldfastError } from '../../../core/errors/errors.ts'
@@ -108,7 +117,7 @@ export class DeadRows {
     const isReused = isHoldfastError(error) && error.code === 'id-reused'
     const isHead = holdsKeys && key !== undefined && !isReused
     await this.#exclusively(async () => {
-      // First, because the move may take effect although it fails.
+      // The key is held before the move, because a move that throws may still have taken effect.
       if (isHead) this.#heads.set(laneOf(target, key), seq)
       await this.#move(row, formatReason(error) + (isHead ? headSuffix : ''))
     })
@@ -146,10 +155,12 @@ export class DeadRows {
       if (rows.length < page.length) return false
     }
     const nowMs = clock.monotonicMs()
+    // With many held keys the check is slow, so the interval grows to keep it below a tenth of the time.
     this.#checkAtMs = nowMs + Math.max(checkEveryMs, 10 * (nowMs - startMs))
     return true
   }
 
+  /** Rebuilds `#heads` from the dead letters in the order of `seq`, in which a head comes before its followers. */
   async #load(): Promise<void> {
     const { path, database } = this.#options
     const moveBack = (row: OutboxRow) =>

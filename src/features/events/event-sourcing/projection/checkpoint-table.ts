@@ -7,6 +7,17 @@
  *
  * `holdfast_projection_source` names the aggregates of a copy. The cursor of a single aggregate is in the checkpoint's own
  * row. With several, that row has the sum of their positions.
+ *
+ * A *cursor* is the position and id of the last command that a copy has passed. A *generation* numbers the copies of a
+ * projection. During a rebuild for version 2, `holdfast_projection` may have these rows:
+ *
+ * | projection | role | generation | version | tables | position |
+ * | --- | --- | --- | --- | --- | --- |
+ * | PATH | live | 1 | 1 | totals | 900 |
+ * | PATH | next | 2 | 2 | totals_rebuild2 | 350 |
+ * | rebuild of PATH | signature | 2 | 0 | | |
+ *
+ * The last row is a `Note`: other facts about a projection share the table, under names that are not its own.
  */
 
 import type {
@@ -136,12 +147,13 @@ export function findCheckpoint(rows: Rows, role: Checkpoint['role']): Checkpoint
   }
 }
 
-/** Whether the copy has this version and reads these aggregates. */
+/** Whether the copy has this version and reads these aggregates. A copy of 0.5 names none, and reads exactly one. */
 export const isOwn = (model: ModelDefinition, { version, cursors }: Checkpoint): boolean =>
   version === model.version &&
   (cursors.size || 1) === model.aggregates.length &&
   [...cursors.keys()].every((name) => model.aggregates.includes(name))
 
+/** Also derives the position of the checkpoint. Cursors only advance, so their sum changes whenever one of them does. */
 export function withCursors(checkpoint: Checkpoint, cursors: Cursors): Checkpoint {
   const all = [...cursors.values()]
   const position = all.reduce((sum, cursor) => sum + cursor.position, 0)
@@ -229,7 +241,11 @@ export function* insertCursors(
     yield sql(text, path, generation, aggregate, position, id)
 }
 
-/** Under this generation are the aggregates that the live copy does not read, each with the end of what counts as history. */
+/**
+ * The generation under which the *dormant* cursors are stored: those of aggregates that the live copy does not read, because a
+ * version has removed them or a rebuild is adding them. A rebuild replays such an aggregate up to this cursor without sending
+ * jobs or messages. The later commands are applied as new ones after the swap.
+ */
 export const dormant = 0
 
 export function* readDormantCursors({ path }: ModelDefinition): TransactionPart<Cursors> {
@@ -238,7 +254,10 @@ export function* readDormantCursors({ path }: ModelDefinition): TransactionPart<
   return new Map(rows.map((row) => [textOf(row.aggregate), toCursor(row.position, row.id)]))
 }
 
-/** @returns `undefined` if the checkpoint has changed since the caller read it. */
+/**
+ * Moves the cursor of one aggregate, and ends a pause that the caller has seen.
+ * @returns `undefined` if the checkpoint has changed since the caller read it, also by a new pause or a swap.
+ */
 export function* advance(
   { path }: ModelDefinition,
   checkpoint: Checkpoint,

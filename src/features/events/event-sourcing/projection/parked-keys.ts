@@ -1,6 +1,13 @@
 /**
- * Parked keys. The checkpoint passes their commands, and a row for each copy records which revisions that copy lacks. The
- * rows of a copy change only while its checkpoint is locked.
+ * Parked keys. A failing command or an operator can park a key, so that the other keys can go on. The
+ * checkpoint passes its commands, and a row for each copy of the tables (`live`, and `next` during a rebuild) records which
+ * revisions that copy lacks. The rows of a copy change only while its checkpoint is locked.
+ *
+ * For example, revision 5 of a key fails in the live copy, and revisions 6 and 7 are skipped behind it. Its row then has
+ * `oldest` 5, `newest` 7 and `unsent` 5. Catching up raises `oldest`, and deletes the row once that has passed `newest`.
+ *
+ * `unsent` keeps jobs and messages from being sent twice. If a rebuild fails on revision 2 of that key, the row has `oldest` 2
+ * after the swap, and still `unsent` 5. Revisions 2 to 4 are then applied as a replay, which sends nothing.
  */
 import { LimitExceededError } from '../../../../core/errors/errors.ts'
 import type { TransactionPart } from '../../../../core/ports/transaction.ts'
@@ -51,7 +58,7 @@ export const findParked = (
 ): ParkedRow | undefined =>
   rows.find((row) => row.key === key && row.role === role && row.aggregate === aggregate)
 
-/** The keys that were resumed in the live copy after the next copy had skipped them. */
+/** The keys that were resumed in the live copy after the next copy had skipped them. A swap waits until they have caught up. */
 export const findResumed = (rows: readonly ParkedRow[]): readonly ParkedRow[] =>
   rows.filter((row) => row.role === 'next' && !findParked(rows, 'live', row))
 
@@ -120,6 +127,7 @@ export function* writeParked(
   const hasGaps = (rows: readonly ParkedRow[]): boolean =>
     rows.some(({ generation, oldest }) => generation === copy.generation && oldest > 0)
   if (hasGaps(before) !== hasGaps(after)) {
+    // The sign of the version stores `Checkpoint.hasGaps`.
     const text = `UPDATE holdfast_projection SET version = ${hasGaps(after) ? '-' : ''}abs(version)
       WHERE projection = ? AND role = ?`
     yield sql(text, path, copy.role)

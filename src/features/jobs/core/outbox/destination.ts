@@ -1,5 +1,12 @@
 /**
  * The outbox's destination for jobs of every name, also those that this process has not defined.
+ *
+ * `beginIn` writes a job to the outbox in the user's transaction, and the relay later passes it to `send` here. A *delivery* is
+ * one such message. The relay repeats a delivery after a crash, and the repeat must not add a second job:
+ * - A plain job is recognized by its id (`addOnce`).
+ * - A debounced or unique job may be merged into a job with another id, so an *alias* records where it went (`aliases.ts`).
+ *
+ * A *group* stands for messages with one key that had all committed before the first of them was sent.
  */
 import { KeyReusedError } from '../../../../core/errors/errors.ts'
 import type { JobKind, NewJob } from '../../../../core/ports/jobs/job-store.ts'
@@ -88,7 +95,10 @@ const withDelivery = (job: NewJob, delivery: string | undefined): NewJob => ({
   meta: JSON.stringify({ ...parseMeta(job.meta), ...(delivery && { delivery }) } satisfies JobMeta),
 })
 
-/** A redelivery finds its own job with another input if that was rescheduled in between. */
+/**
+ * The store accepts a repeated id only with the same input. If the job was rescheduled with another input between two tries of
+ * a delivery, the repeat is refused, and `meta.delivery` shows that the stored job is its own.
+ */
 async function addOnce(
   client: JobClient,
   { job, delivery }: RelayedJob,
@@ -104,8 +114,8 @@ async function addOnce(
 }
 
 /**
- * The unique job that a group has added. Its later jobs had committed by then, so they join that one, even if it has ended
- * since.
+ * By group, the id of the unique job that it has added. The later messages of the group had committed by then, so they are
+ * duplicates of that job, even if it has ended before they are sent.
  */
 const uniqueJobs = new WeakMap<object, string>()
 
@@ -129,6 +139,7 @@ async function addDeduplicated(
     if (group !== undefined && isNew) uniqueJobs.set(group, id)
     return id
   }
+  // Without a delivery id or a store for aliases, a repeat cannot be recognized.
   if (delivery === undefined || !hasAliases) {
     const id = await add(job)
     if (id === job.id) return { id }
@@ -136,11 +147,14 @@ async function addDeduplicated(
     else node.observer.event('jobAliasNotStored', { name, id: job.id, into: id })
     return { id }
   }
+  // There are three cases. Without `earlier`, this is the first try. With `earlier.to`, an earlier try has finished. Otherwise
+  // one was interrupted, before or after it added the job, so the job is searched for first.
   const { version, earlier } = await aliases.reserve(name, delivery)
   if (earlier?.to !== undefined) return { id: earlier.to }
   const id =
     (earlier && (await findDelivered(client, delivery, atMs))) ??
     (await add(withDelivery(job, delivery)))
+  // An id that the caller chose needs an alias of its own. It is stored first, because a repeat stops at the delivery's alias.
   if (job.id !== delivery && job.id !== id) await aliases.set(name, job.id, id)
   await aliases.set(name, delivery, id, version)
   return { id }

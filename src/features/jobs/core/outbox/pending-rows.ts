@@ -1,6 +1,13 @@
 /**
- * Finds the outbox rows of a job. A message may be encrypted, so the id of its row starts with a digest of the job's name and id.
- * It ends with a digest of the name, and a letter that says whether the job has a debounce key or a unique key.
+ * Finds the outbox rows of a job that `beginIn` has written, and that the relay has not yet added to the job store. A message
+ * may be encrypted, so the id of its row carries what a query needs. It is a stored format, `job-JOB-RANDOM-NAMEk`:
+ *
+ * | part | characters | content |
+ * | --- | --- | --- |
+ * | `JOB` | 20 | a digest of the job's name and id; with `job-` it is the *prefix* |
+ * | `RANDOM` | 16 | begins with `own` if the job is for the store in the outbox's own database |
+ * | `NAME` | 8 | a digest of the job's name |
+ * | `k` or `n` | 1 | `k` if the job has a debounce key or a unique key |
  */
 
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
@@ -72,6 +79,7 @@ export async function listPendingRows(
   const text = `SELECT seq, id FROM holdfast_outbox WHERE outbox = ? AND (id LIKE ? OR id NOT LIKE ?)
     ORDER BY seq LIMIT ${limit}`
   const suffix = `%-${toNameDigest(node, name)}${onlyKeyed ? 'k' : '_'}`
+  // An id that does not end in a hyphen and nine characters is of an earlier release.
   const values = [outboxPath(node), suffix, `%-${'_'.repeat(9)}`]
   try {
     const { rows } = await database.run({ text, values, allowsDirtyRead: true })

@@ -2,6 +2,15 @@
  * The quotas of one worker. A job's quotas depend on its input, which a worker sees only by leasing the job. So the worker
  * leases a job, asks the limiters, and releases it if they refuse. Its `GroupQueue` then tells the fetch to skip that group.
  * The job store knows nothing of quotas.
+ *
+ * A group is *limited* from its first refusal. It is then either *closed*, and waits for its quota, or *open*, and the worker
+ * may lease a few of its jobs to ask again (`group-queue.ts` has these states). A *turn* is the place of a leased job in its
+ * group. A *visit* is a fetch for one particular group, and a *share* is the part of a fetch that is meant for one group.
+ *
+ * For example, the quota of the group `acme` is exhausted:
+ * 1. `onRefused` adds the group to `#limited`, and `slotsFor` gives 0.
+ * 2. When its wait is over, `onChange` adds the group to `#toVisit`, and the worker fetches from it.
+ * 3. When the group is free again, `onChange` removes it from `#limited`, and from `#queues` once it is idle.
  */
 
 import { errorFields } from '../../../../core/errors/describe-error.ts'
@@ -28,6 +37,7 @@ const reportEveryMs = 60_000
 
 export class QuotaAdmission implements GroupOwner {
   readonly runtime: Runtime
+  /** Whether the last decision left the quotas far from exhausted. `GroupQueue` sets it. */
   hasHeadroom = false
   /** What the groups wait for, at most a second old. */
   waits: readonly QuotaWait[] = []
@@ -89,7 +99,10 @@ export class QuotaAdmission implements GroupOwner {
     return this.runtime.clock.monotonicMs() < this.#overflowUntilMs ? 0 : Number.POSITIVE_INFINITY
   }
 
-  /** Whether a job of this take may well be refused. A round-robin take has no shares. */
+  /**
+   * Whether a job of this fetch may well be refused. The fetch then counts no attempts, so that refused jobs lose none.
+   * @param shares absent for a round-robin fetch, which names no groups.
+   */
   mayRefuse(shares: readonly Share[] = []): boolean {
     const isLimited = ({ group }: Share): boolean => this.#queues.get(group)?.limiter !== undefined
     return !this.hasHeadroom || shares.some(isLimited)
@@ -99,7 +112,11 @@ export class QuotaAdmission implements GroupOwner {
     return this.#toVisit.values().next().value
   }
 
-  /** @param found `blocked`: the group has jobs, which `permits` or `rate` hold back. */
+  /**
+   * Records the result of a visit. A group with jobs moves to the end of `#toVisit`, so that groups take turns. After any other
+   * result it is not visited again until its next `onChange`.
+   * @param found `blocked`: the group has jobs, which `permits` or `rate` hold back.
+   */
   onVisited(group: string, found: 'nothing' | 'blocked' | 'jobs'): void {
     if (!this.#toVisit.delete(group)) return
     if (found === 'jobs') this.#toVisit.add(group)
@@ -110,6 +127,7 @@ export class QuotaAdmission implements GroupOwner {
     if (queue.limiter === undefined) this.onChange(queue)
   }
 
+  /** Brings `#toVisit`, `#queues` and `#limited` in line with the state of the group. */
   onChange(queue: GroupQueue): void {
     const { group } = queue
     const isLimited = queue.limiter !== undefined

@@ -5,6 +5,18 @@
  * Within a process, the groups of all names that wait for one key form a line. Only the first has a timer, and a later one
  * may ask only for what the earlier ones leave. Between processes, a job that others keep overtaking reserves the key: it
  * blocks a companion key, which the lines of the other processes read before they go on.
+ *
+ * For example, a bucket gains one token a second. Group A waits with a job that costs 5, and group B behind it with a job that
+ * costs 1. If B asked whenever a token arrived, A would never run. So B gets no room until the limiter has more than A's 5.
+ *
+ * *Room* is what the limiter had left at its last answer. The line only decides who may ask, and the limiter still decides each
+ * job, so a wrong estimate here affects the order and the delay but never exceeds a quota. The waiters are `GroupQueue`s.
+ *
+ * | state of a line | meaning | it ends |
+ * | --- | --- | --- |
+ * | normal | `#advance` wakes waiters or sets the timer | when the timer fires and a check is due |
+ * | `#isChecking` | the companion key is being read, and nobody is woken | with the answer |
+ * | `#isYielding` | another process has reserved the key, and the room is 0 | when a poll finds the reservation gone |
  */
 
 import type { RateAsk } from '../../../../core/ports/rate-store.ts'
@@ -78,6 +90,7 @@ class QuotaLines {
     return line
   }
 
+  /** Whether the reservation of this key should be read now. It says yes once for each key in each `reservationPollMs`. */
   startCheckIfDue(key: string): boolean {
     const nowMs = this.runtime.clock.monotonicMs()
     if (nowMs - this.#checkedSinceMs >= reservationPollMs) {
@@ -93,7 +106,10 @@ class QuotaLines {
 export class QuotaLine {
   readonly #lines: QuotaLines
   readonly #request: RateAsk
-  /** Stored format. No limiter's key begins with `%q`, because its name is escaped. The one token decides a race to reserve. */
+  /**
+   * The request that reads the companion key, at no cost. The key is a stored format, and no limiter's key begins with `%q`,
+   * because a limiter's name is escaped. Its bucket has one token, so only one of the processes that race to reserve succeeds.
+   */
   readonly #reservation: RateAsk
   /** Ordered by ticket. */
   readonly #waiters: Waiter[] = []
@@ -153,6 +169,7 @@ export class QuotaLine {
     this.#lines.byKey.delete(this.#request.key)
   }
 
+  /** Forgets the expected wait of the first waiter, because the limiter may now have more room than it last said. */
   retryNow(): void {
     const [first] = this.#waiters
     if (first === undefined) return
@@ -193,11 +210,13 @@ export class QuotaLine {
     }
   }
 
+  /** How long the first waiter sleeps: until the time that the limiter has named, and for a pause after its last answer. */
   #waitMsOf({ cost, readyAtMs }: Waiter): number {
     const { algorithm, count, everyMs } = this.#request
     const tokenMs = everyMs / count
-    // A bucket that fills up meanwhile would lose tokens.
+    // The pause lets at most a quarter of the capacity accumulate, because a bucket that fills up would lose tokens.
     let pauseMs = Math.min(batchMs, (capacityOfRequest(this.#request) * tokenMs) / 4)
+    // This waiter has no time from the limiter, so its wait is estimated from the tokens that it lacks.
     if (readyAtMs === 0 && algorithm === 'bucket')
       pauseMs = Math.max(pauseMs, Math.min(estimateMaxMs, (cost - this.#room) * tokenMs))
     const atMs = Math.max(readyAtMs, this.#roomAtMs + pauseMs)
@@ -217,6 +236,7 @@ export class QuotaLine {
       this.#isChecking = false
       this.#isYielding = typeof answer === 'object' && answer.limits[0]?.blockedMs !== undefined
     }
+    // This process may have reserved the key during the read, and must not yield to its own reservation.
     if (this.#reservedFor !== undefined) this.#isYielding = false
     const [first] = this.#waiters
     if (first === undefined) return

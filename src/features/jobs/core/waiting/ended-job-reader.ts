@@ -4,6 +4,13 @@
  * A job gets that timestamp before its transaction commits, so it can appear behind the reader's position. The reader
  * therefore rescans each time range after each of `lagsMs`, and remembers the jobs it has yielded until the last rescan. A
  * cursor holds the time up to which rescans are complete, and a digest of the jobs yielded after that time.
+ *
+ * For example, job A ends at time 1000 but commits slowly, and job B ends at 1005. The reader yields B, and from then on lists
+ * from 1005, which would miss A. Moving to 1005 has left a *mark* in each `Rescan`. When the mark is older than the lag, the
+ * range up to 1005 is listed again, which yields A and skips B.
+ *
+ * There are two clocks. `atMs`, `dueAtMs` and `nowMs` are monotonic times of this process. All other times are those at which
+ * jobs ended, by the store's clock.
  */
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { shownValue } from '../../../../core/options/arguments.ts'
@@ -45,7 +52,12 @@ export class EndedJobReader {
   readonly #rescans: readonly Rescan[]
   /** Maps the key of each yielded job to the time at which it ended. */
   readonly #yielded = new Map<string, number>()
+  /**
+   * The sum of the hashes of the keys in `#yielded`, modulo 2^32. A sum does not depend on the order, and lets a key be
+   * removed.
+   */
   #digest = 0
+  /** The reader's position: the latest end that it has yielded, or the time at which it began. */
   #newestMs: number
 
   constructor(list: ListEndedJobs, nowMs: () => number, fromMs: number) {

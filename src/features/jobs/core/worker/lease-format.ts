@@ -3,6 +3,15 @@
  *
  * A lease is `WORKER.NUMBER@PROCESS`, and the receipt of a write under it is `NUMBER:LEASE`. The store keeps both with the job, so
  * they record which process ran it without a further write. Those of release 0.3 name no process.
+ *
+ * A *take* is the store call that leases jobs. The receipt that it returns tells how the previous lease ended:
+ *
+ * | receipt | the previous lease |
+ * | --- | --- |
+ * | absent | there was none, or it left no receipt |
+ * | `3:w1.a@web-2` | `w1.a@web-2` ended with its third write; writes are numbered from 1 |
+ * | `w1.a@web-2` | expired, as after a crash of the process `web-2` |
+ * | `0:w1.a:1767225600000:0` | was a *deferral*: a quota refused the job, which is due since that time and has never started |
  */
 import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
@@ -57,8 +66,9 @@ export function parseDeferral({
 export function mayHaveStarted(job: StoredJob): boolean {
   const { attempt, receipt, entries, startedAtMs, changedAtMs } = job
   if (attempt > 1) return true
-  // A cancellation and `retry` leave the receipt, but add to the journal.
+  // The receipt can be out of date, because a cancellation and `retry` do not replace it. They show in the journal instead.
   if (parseDeferral(job)?.hasStarted === false) return entries > 0
+  // An earlier lease shows in its receipt, or in a `startedAtMs` from before the present lease.
   return receipt !== undefined || (startedAtMs ?? changedAtMs) < changedAtMs
 }
 
@@ -69,14 +79,23 @@ export function readStartedAtMs(job: StoredJob): number | undefined {
 }
 
 /**
- * How the attempts of a job with its own `attemptsMax` are stored: as the count minus an offset.
+ * The attempts of a job with its own `attemptsMax` are stored as the count minus an offset.
  *
- * The number is negative, and the offset says
- * whether the last attempt has started, which a take cannot tell because the store does not know the job's limit.
+ * A take increments the count, even if its response is lost. That must not use up the last attempt of a job that never ran. For
+ * the worker's own limit, the take's `countedAttemptsMax` prevents it, but the store does not know the limit of a single job.
+ * So the worker subtracts a second offset when the last attempt starts. With `attemptsMax: 3`:
+ *
+ * | the take returns | what has happened | `decodeTakenAttempt` |
+ * | --- | --- | --- |
+ * | `3 - offset` | two attempts have failed | 3 |
+ * | `4 - offset` | the third was leased, but never started | 3 again |
+ * | `4 - 2 * offset` | the third started, and its worker crashed | 4, so the job fails |
+ *
+ * The offset is a power of two above every valid `attemptsMax`, so a bit mask removes it.
  */
 const offset = 2 ** 21
 
-/** As `countedAttemptsMax`, it is below every stored count, so the take counts no attempt. */
+/** The `countedAttemptsMax` of a take that must count no attempt. It is below every stored count, also those with offsets. */
 export const countsNoAttempt: number = -4 * offset
 
 /** Returns the attempt count, whether or not it was stored with an offset. */

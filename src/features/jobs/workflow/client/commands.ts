@@ -1,6 +1,13 @@
 /**
  * Commands that cancel or force a run, or resolve a parked one. Most append a journal entry and wake the run, and only its worker calls
  * user code. They need no workflow function, so the console uses them too.
+ *
+ * Terms:
+ * - A *parked* run has stopped at a failure or at a difference from its code, and waits for `retry`, `skip` or `rollBack`.
+ *   `repairs.ts` says what each does to the history.
+ * - A *pivot* is a step that cannot be undone. Once it may have taken effect, a cancel has no effect.
+ * - `history.stop` is the cancel or failure after which the run compensates. Only that of a failure has an `error`.
+ * - A *ticket* is a run's request for a key of `flow.exclusive`. The *arbiter* is the worker that grants keys.
  */
 
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
@@ -36,7 +43,11 @@ export const wallMs = (client: JobClient): number =>
 export const encodeEntry = (client: JobClient, id: string, entry: Entry): JournalEntry =>
   client.values.encodeEntry(id, 'a journal entry', entry)
 
-/** @param countsEarlier whether to return `true` for a run that was already cancelled. */
+/**
+ * A run that has not started is ended in the store. Any other gets a `cancel` entry, on which its worker acts. That write is
+ * not conditional on the journal's length, so a pivot or a failure can come first, and a second read tells whether one did.
+ * @param countsEarlier whether to return `true` for a run that was already cancelled.
+ */
 export async function cancelRun(
   client: JobClient,
   id: string,
@@ -60,6 +71,7 @@ export async function cancelRun(
     throw new OutcomeUnknownError(message, { cause, details: { id } })
   })
   if (after.stop !== undefined) return after.stop.error === undefined
+  // The journal had at least the `cancel` entry. If it is empty now, the run has ended and its retention has passed.
   const hasExpired = after.length === 0
   return hasExpired
 }
@@ -116,6 +128,10 @@ export async function updateParkedRun(
   }
 }
 
+/**
+ * Stores an operator's command and wakes the run, unless the journal has grown since `history` was read. The entries that
+ * prepare the command, `earlier`, go before it in the same write, and `later` after it.
+ */
 export function unpark(
   client: JobClient,
   id: string,
@@ -127,7 +143,9 @@ export function unpark(
     history.stop === undefined && entry.type !== 'rollBack' ? 'running' : 'compensating'
   const parked = history.parked as ParkedEntry
   const keys = parkedKeysOf(history)
+  // Release 0.4 parked some runs without keys. The inferred keys are stored first, so that the command acts on them.
   const earlier: Entry[] = keys.length > parked.keys.length ? [{ ...parked, keys }] : []
+  // What the function did while the error propagated, as in a `finally` block, may have to happen again after the repair.
   if (entry.type !== 'rollBack' && parked.cause !== 'code')
     earlier.push(
       ...markFinallySteps(history, keys, parked.error),
@@ -178,6 +196,13 @@ export function rollBackRun(client: JobClient, id: string, reason: string): Prom
   })
 }
 
+/**
+ * Ends a run as `failed` without its worker, and so without compensations. It then cleans up in place of that worker: it
+ * cancels the attached children, and releases the tickets and the steps that are shared with forks.
+ *
+ * The cleanup also runs for a run that had already failed, so that a second call completes one that was interrupted.
+ * @returns whether this call has ended the run.
+ */
 export async function forceRun(client: JobClient, id: string, reason: string): Promise<boolean> {
   const { node, name: workflow } = client.options
   const job = await client.get(id)

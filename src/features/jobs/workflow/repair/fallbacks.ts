@@ -4,6 +4,14 @@
  *
  * A second replay can. It runs no step, and every call succeeds in it. If the function omits work that it has finished, and
  * still throws the same error, then that work was a fallback and no failure has caused the error.
+ *
+ * In this example, `card` has failed and `invoice` has completed. The error at the end has no `cause`:
+ *
+ *     try { await flow.step('card', …) } catch { await flow.step('invoice', …) }
+ *     throw new Error('no address')
+ *
+ * The second replay, the *probe*, lets `card` succeed. The function omits `invoice` and throws the same error, so a `retry`
+ * must not charge the card. If the `throw` were inside the `catch`, the probe would not throw, and `card` would be retried.
  */
 import { describeError, errorText } from '../../../../core/errors/describe-error.ts'
 import { isRefusal } from '../../../../core/errors/errors.ts'
@@ -16,11 +24,14 @@ import type { Replay } from '../replay/replay.ts'
 import { copyHistory, replayStored } from '../replay-stored.ts'
 import { findCauses } from './failed-calls.ts'
 
-/** It also ends a loop that waits for a certain result. */
+/** The most calls beyond the history that the probe completes. It also ends a loop that waits for a certain result. */
 const newCallsMax = 100
 const checked = new WeakSet<Replay>()
 
-/** Removes such failures from `callsByError`, so that `findFailedKeys` does not take them. */
+/**
+ * Empties `callsByError` if the probe shows that no failed call has caused `thrown`. `findFailedKeys` then blames none of them.
+ * Each replay is probed at most once.
+ */
 export async function forgetHandledFailures(
   run: ReplayedRun,
   replay: Replay,
@@ -29,9 +40,11 @@ export async function forgetHandledFailures(
   const { history, callsByError, calls } = replay
   if (checked.has(replay) || history.stop !== undefined) return
   checked.add(replay)
+  // An error that is, or was caused by, the error of a call already shows which call to retry.
   if (findCauses(replay, thrown).length > 0) return
   const failed = [...callsByError.values()].flatMap(({ key }) => history.records.get(key) ?? [])
   const failedAt = failed[0]?.endAt ?? Infinity
+  // The possible fallbacks: finished work that was first stored after the first failure.
   const later = [...history.records.values()].filter(
     ({ key, isWork, end, firstAt }) =>
       isWork && end === 'completed' && firstAt > failedAt && calls.has(key),
@@ -42,7 +55,11 @@ export async function forgetHandledFailures(
   if (later.some(({ key }) => !probe.calls.has(key))) callsByError.clear()
 }
 
-/** Corrects the guess for a run that release 0.4 has stopped, if this process has its code. A deploy may have fixed the error. */
+/**
+ * Release 0.4 did not store at which call a run failed, so a repair guesses that from the journal (`inferFailedKeys`). If this
+ * process has code that fits the run, this replays it up to the failure. The guess is withdrawn if the failures were handled,
+ * or if the function no longer throws, as after a deploy. Only `history` in memory is changed.
+ */
 export async function correctGuessedFailure(
   client: JobClient,
   id: string,
@@ -62,7 +79,10 @@ export async function correctGuessedFailure(
   else if (parked !== undefined) history.parked = { ...parked, isOwnError: true }
 }
 
-/** The message may quote a result, so the same `throw` statement also counts. All refusals are created in one place. */
+/**
+ * Compares the texts, and then the first lines of the stacks, because a message may quote a result that the probe has made up.
+ * Refusals are compared by text alone: all are created in one place, so their stacks begin alike.
+ */
 function isSameError(first: unknown, second: unknown): boolean {
   if (errorText(first) === errorText(second)) return true
   const [place, other] = [first, second].map((error) => describeError(error).stack?.split('\n')[0])
@@ -92,6 +112,7 @@ async function replayWithoutFailures(
         later.find(({ firstAt }) => firstAt > at),
       )
   }
+  // The function now takes other branches, so it may omit or reorder any stored call.
   for (const record of copy.order) record.isMovable = true
   const run = { node, client, definition, about, meta, readInput, wasInterrupted: false }
   const probe = await startReplay(run, copy)

@@ -1,8 +1,19 @@
 /**
  * Matches the calls of one execution with the records of the history, and knows which records the function has not reached.
+ * After a deploy, these rules decide whether changed code may continue a run.
  *
- * A call is matched by its kind, its name, and how many such calls came before. Its record is always stored after the completion
- * in whose turn the call was made, so a record that is older than the present turn belongs to another call.
+ * A call is matched by its kind, its name, and how many such calls came before: `sleep:2:pause` is the second sleep named
+ * `pause`. A *turn* is one activation of the function, numbered by the journal position of the completion that it delivers. A
+ * call is always stored after the completion in whose turn it was made. So a record that is older than the present turn is
+ * *stale*: it belongs to another call.
+ *
+ * For example, a deploy removes the first sleep from the code of this run:
+ *
+ *     positions 0 and 1: sleep:1:pause     position 2: step:1:charge     positions 3 and 4: sleep:2:pause
+ *
+ * The new code calls `charge`, gets its result in turn 2, and calls the sleep. `sleep:1:pause` is stale and has no result, so
+ * it is skipped, and the call gets `sleep:2:pause`. A removed step would be *required* instead: `missing` returns it, and the
+ * replay reports a difference.
  */
 import { CallRecord, type Matchable, type ValueRecord } from './call-record.ts'
 import { callKey, cleanupPrefix, firstTurn, parseCallKey } from './entries.ts'
@@ -23,6 +34,7 @@ export class Matcher {
   /** The number of the last call, by kind and name. */
   readonly #numbers = new Map<string, number>()
   readonly #reached = new Set<string>()
+  /** The records among the first `#recordsSeen` of `history.order` that no call has matched. `missing` drops optional ones. */
   readonly #unreached = new Map<string, CallRecord | ValueRecord>()
   #recordsSeen = 0
   /** The highest journal position of a call that has been reached. */
@@ -66,7 +78,9 @@ export class Matcher {
       const key = this.keyOf(kind, name, number)
       const record = records.get(key) ?? values.get(key)
       const isStale = record !== undefined && !isMarker(kind) && this.isTooOld(record)
+      // A stale record with a result is matched, so that `Replay.call` halts the function instead of repeating the work.
       if (isStale && !hasResult(record)) continue
+      // A repair has marked this time as outdated, as in a `finally` block that runs again, so the call reads the clock anew.
       if (kind === 'now' && this.turn > (record?.repeatsAfter ?? Infinity)) continue
       this.#numbers.set(counterKey, number)
       this.#reached.add(key)
@@ -83,6 +97,7 @@ export class Matcher {
     if (record !== undefined) this.#unreached.set(key, record)
   }
 
+  /** Whether the record is stale. The order proves nothing for a call that a repair has made movable. */
   isTooOld(record: Matchable): boolean {
     return this.#isStrict && record.firstAt < this.turn && !record.isMovable
   }
@@ -120,10 +135,12 @@ export class Matcher {
     return this.#unreached.values()
   }
 
+  /** Whether the function must still make the call of this unreached record, for its code to fit the history. */
   #isRequired(record: CallRecord | ValueRecord): boolean {
     if (record.skips > 0 || record.isMovable) return false
     if (!(record instanceof CallRecord)) {
-      // If there are fewer calls of its name than before, one of them may have got the value of another.
+      // A deploy may remove all values of a name. If it removes only some, a remaining call may have got the value of a removed
+      // one, so the values beyond the last call are required.
       const { kind, name, number } = parseCallKey(record.key)
       return this.#isStrict && number > (this.#numbers.get(`${kind}:${name}`) ?? number)
     }

@@ -5,6 +5,10 @@
  * - A continuation keeps the later entries.
  * - After `conflictsMax` conflicts, a suspension or parking is written unconditionally, and the run is due again soon.
  * - After as many conflicts, the segment closes the run to signals before it ends it.
+ *
+ * For example, a worker has read 7 entries and suspends the run with `seen: 7`. A signal has meanwhile become the eighth entry,
+ * so the store answers `behind`. That is a *conflict*: the caller reads the new entry, lets the function continue, and chooses
+ * its exit again. A *segment* (`segment.ts`) is the execution of a run under one lease.
  */
 
 import { neverMs } from '../../../../core/ports/jobs/stored-job.ts'
@@ -70,7 +74,8 @@ export async function storeExit(
   if (exit.kind === 'park') return park(context, history, exit.parking, options)
   if (exit.kind === 'suspend') {
     const inMs = Math.min(neverMs, Math.max(0, Math.ceil(exit.untilMs - nowMs)))
-    // A child's entry does not show whether the function has received it, which `flow.patched` needs to know.
+    // `flow.patched` needs to know how far the function has run. A child stores its own end, so that entry does not show whether
+    // the function has received it. The `read` marker does.
     const entries =
       turn > history.lastExecutedTurn
         ? [client.values.encodeEntry(about.id, 'a marker', { type: 'read' })]
@@ -84,6 +89,7 @@ export async function storeExit(
     return (await claim.release(0, { ...write, entries }, true)).outcome === 'applied'
   }
   const retainMinMs = history.hasOutput || history.replies.size > 0 ? retainForReadersMs : 0
+  // A wait may have consumed a message that the function never got. The marker lets `find` still list it as unread.
   const untaken = [...(exit.unread ?? [])].filter((at) => history.messages.get(at)?.isRead)
   const entries =
     untaken.length > 0
@@ -98,13 +104,25 @@ export async function storeExit(
   return true
 }
 
-/** The run also wakes when it is due by the store's clock. That may be the wrong one, so later checks come at doubling intervals. */
+/**
+ * Shortens a suspension if this machine's clock is behind the store's. `behindMs` is how far: the store says that the run
+ * became due at a time that is still in the future here.
+ *
+ * `inMs - behindMs` is the time left by the store's clock, and the run wakes then, in case a machine with a better clock takes
+ * it. If the store's clock is the wrong one, that difference turns negative, and each wait is as long as the run is overdue by
+ * that clock. So the intervals double.
+ */
 function limitForClockSkew({ node, claim }: RunContext, inMs: number): number {
   const behindMs = (claim.job.readyAtMs ?? 0) - Math.floor(node.runtime.clock.wallMs())
   if (behindMs <= skewToleranceMs || inMs >= neverMs) return inMs
   return Math.min(inMs, Math.max(skewToleranceMs, Math.ceil(Math.abs(inMs - behindMs))))
 }
 
+/**
+ * Releases the run for `inMs`, provided that its journal has not grown. That condition is dropped if the run is due at once, or
+ * after `conflictsMax` conflicts. The run is then due within `dueAgainMs`, so the next worker reads any entry that was missed.
+ * @returns `false` after a conflict.
+ */
 async function release(
   context: RunContext,
   history: History,
@@ -159,6 +177,10 @@ function reportUnread(
 export const retryAtMsOf = ({ records }: History, parking: Parking | undefined): number =>
   parking?.cause === 'compensation' ? parkedRetryAtMs(records.get(parking.keys[0] ?? '')) : Infinity
 
+/**
+ * Stores and reports the parking only if its reason is new, because a run that is parked for its code is parked again after
+ * each recheck. The next recheck comes after as long as the run has been parked, so the intervals double.
+ */
 async function park(
   context: RunContext,
   history: History,

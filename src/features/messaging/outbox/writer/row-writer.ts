@@ -1,5 +1,15 @@
 /**
  * Writes a message in the user's transaction, provided that a relay reads that database.
+ *
+ * The user's transaction may belong to another database than the node's, where the message would stay for ever. Two facts
+ * identify a database. Its *stored id* is a random value in `holdfast_database`, which a copy of the database has too. Its
+ * *location* names the server and the database (`database-location.ts`). A write is checked with both:
+ * 1. Once `load` has run, the insert adds no row unless the stored id matches, and the write fails.
+ * 2. On MySQL, which has no `RETURNING`, the insert also requires the node's location, so that the usual case takes one
+ *    statement. If it adds no row, it is repeated without that condition (`isRepeat`).
+ * 3. Otherwise the location is read with or after the insert, and `identity.require` compares it. Another location is accepted
+ *    if a relay of this outbox has registered there, as in a tenant's database. If not, the row is deleted and the write fails.
+ *    A process without `load` and without a named database has nothing to compare, and skips this.
  */
 import { outcomeOf } from '../../../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../../../core/ports/database-store.ts'
@@ -62,6 +72,7 @@ export function createRowWriter(node: HoldfastNode, options: RowWriterOptions): 
   const consequence = `so the ${subject} would never send this message`
   /** Only a loaded id is checked in the insert: a process that is never started may have no other grant than INSERT. */
   let stored: StoredId | undefined
+  /** The stored id of the node's database in a process that has not run `load`. Only `hasOwnRelay` uses it. */
   let ownId: string | undefined
   let mayReadId = true
   const identity = createDatabaseIdentity(node, {
@@ -94,6 +105,7 @@ export function createRowWriter(node: HoldfastNode, options: RowWriterOptions): 
     const condition = dialect === 'mysql' && !isRepeat ? identity.mysqlCondition() : undefined
     let location: string | undefined
 
+    /** @returns `false` if the write must be repeated without `condition`. It sets `location` if that remains to be checked. */
     function* insert(): TransactionPart<boolean> {
       const expected = stored
       const { text, values } = insertRow(path, row, { id: expected?.id, condition, dialect })

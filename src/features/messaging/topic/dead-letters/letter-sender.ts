@@ -3,6 +3,18 @@
  *
  * The queues of brokers have no keys. There only the first message of a held key is in the queue, and the others wait in
  * records until the one before them is finished.
+ *
+ * A *letter* is a message of the topic in the form that this queue stores (`letter-format.ts`). A key is *held* while it has an
+ * unfinished letter. Its later messages, the *followers*, become letters too, and each takes the key's next *turn*
+ * (`held-keys.ts`).
+ *
+ * For example, message A of a key fails, and B follows it. On a queue with keys, both are sent at once, and the queue keeps
+ * their order. On a queue without keys:
+ * 1. `sendInTurn` sends A, because no turn is ahead of it.
+ * 2. `sendInTurn` stores B in a record, and only then stores its turn. So whoever sees that turn can also find the letter.
+ * 3. When A is handled or discarded, `finish` records that, sends B, and deletes the record of A, if it has one.
+ *
+ * After a crash, a step is repeated. The repeat claims the same id, so the queue drops it.
  */
 import type { StoredEntry } from '../../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
@@ -39,7 +51,10 @@ const idSpace = 'topic-letter-ids'
 /** Longer than the queue remembers an id. */
 const idRetainMs = 3_600_000
 const followerSpace = 'topic-followers'
-/** The markers of letters that may reach the handler. They are kept for as long as a handler may still be retrying. */
+/**
+ * A marker tells the consumer that a letter is for the handler, and not only on its way to the dead letters: an operator has
+ * redriven it, or it is pending. Markers are kept for as long as a handler may still be retrying.
+ */
 const markerSpace = 'topic-redriven'
 const markerRetainMs = 30 * 86_400_000
 /** Release 0.6 passes a letter with either marker to the handler. */
@@ -116,7 +131,8 @@ export class LetterSender {
   /** Whether this is a redelivery of a letter that was handled or discarded. */
   async isFinished({ key, number }: Turn): Promise<boolean> {
     const done = (await this.#options.keys.read(key))?.done ?? 0
-    // A queue with keys repeats only the last. An earlier turn is a dead letter that did not hold its key.
+    // A queue with keys redelivers only the letter that was finished last. There, a lower number is a redriven dead letter that
+    // did not hold its key, and has yet to be handled.
     return (await this.hasKeys()) ? number === done : number <= done
   }
 

@@ -1,6 +1,16 @@
 /**
  * The life of a copy of a read model: its creation, the swap that makes it live, and its removal. What depends on
  * transactional DDL is behind `CopyTables`.
+ *
+ * A *copy* is one set of the read model's tables with its checkpoint (`checkpoint-table.ts`). Users read the `live` copy. A
+ * rebuild has these steps, of which this file changes only Holdfast's own rows:
+ * 1. `planRebuild` joins the `next` copy or assigns a new generation. The caller creates tables such as `totals_rebuild2`.
+ * 2. `rebuild.ts` replays into them what the live copy has applied.
+ * 3. `lockForSwap` checks that neither copy has moved since the caller found them level.
+ * 4. The caller renames the tables, and `promote` makes the checkpoint of `next` the live one.
+ *
+ * The *signature* is a digest of the statements that create the tables (`signature.ts`). A process continues only a copy with
+ * its own signature. A *gap* is a range of revisions that a copy lacks for a parked key (`parked-keys.ts`).
  */
 import { errorText } from '../../../../../core/errors/describe-error.ts'
 import {
@@ -42,7 +52,9 @@ export interface RebuildStart {
 }
 
 export interface RebuildRequest {
-  /** Of the aggregates that the live copy does not read. */
+  /**
+   * The latest command of each aggregate that the live copy does not read. It becomes the dormant cursor, unless there is one.
+   */
   readonly heads: Cursors
   readonly signature: string
   /** A generation that must not be continued. */
@@ -75,7 +87,10 @@ export function parseCheckpoints({ path }: ModelDefinition, rows: Rows): Checkpo
   throw new CorruptDataError(`table holdfast_projection has lost the checkpoint of "${path}"`)
 }
 
-/** Locks the live copy for a change that a swap in progress must not overlook. */
+/**
+ * Locks a copy, by default the live one, for a change that a swap in progress must not overlook.
+ * @throws {StoreBusyError} a swap is in progress.
+ */
 export function* lockSettled(
   model: ModelDefinition,
   role: Checkpoint['role'] = 'live',
@@ -86,8 +101,11 @@ export function* lockSettled(
 }
 
 /**
- * A new version may drop an object on purpose, and a rollback must not fail. Table changes report the loss of their own triggers.
- * @throws {ConfigurationError} a rebuild in the live version would drop one.
+ * Refuses to lose an index, trigger or constraint in a rebuild of the same version. Another version may drop one on purpose,
+ * and a rollback to an older version must not fail. The triggers of `tableChanges` are exempt, because it reports their loss
+ * itself.
+ * @param dropped the objects that the new tables lack.
+ * @throws {ConfigurationError}
  */
 export function requireKept(
   model: ModelDefinition,
@@ -149,6 +167,7 @@ export function* planRebuild(
       return { ...start, generation: next.generation, leftover: undefined, isNew: false }
   }
   if (next !== undefined) yield* forgetNext(model, next)
+  // The signature remembers the generation of an abandoned copy. A stale process could write to a copy that reused it.
   const generation = Math.max(live.generation, next?.generation ?? 0, stored.generation) + 1
   yield* writeSignature(model, generation, signature)
   return { ...start, generation, leftover: next, isNew: true }
@@ -180,7 +199,7 @@ export function* planAbandonment(
 
 /**
  * Locks both copies. If the live one has moved, it is paused: under steady load it would be a batch ahead at every attempt.
- * @returns the live checkpoint, if both are as the caller has read them.
+ * @returns the live checkpoint, if both are as the caller has read them, and the next copy lacks no key that was resumed.
  */
 export function* lockForSwap(
   model: ModelDefinition,
@@ -194,7 +213,7 @@ export function* lockForSwap(
     yield* changePhase(model, now.live, 'active', 'paused')
     return undefined
   }
-  // A rebuild can take days.
+  // `planRebuild` has checked this too, but a rebuild can take days, in which another projection may have taken a table.
   yield* requireOwnTables(model, now.live)
   return now.live
 }
@@ -213,6 +232,8 @@ export function* promote(
   const { path } = model
   const { generation } = next
   const rows = yield* readParked(model)
+  // Keys stay parked, but their gaps are now those of the new tables. `unsent` still comes from the old live row, because only
+  // a live copy sends jobs and messages.
   const parked = rows
     .filter(({ role, aggregate }) => role === 'live' && next.cursors.has(aggregate))
     .map((row) => {
@@ -220,6 +241,7 @@ export function* promote(
       const { oldest = 0, newest = 0 } = gap ?? {}
       return { ...row, generation, oldest, newest, unsent: gap ? row.unsent : 0 }
     })
+  // The aggregates that the new version does not read become dormant, so that a later version knows how far they were applied.
   const sleeping = new Map([...(yield* readDormantCursors(model)), ...live.cursors])
   for (const aggregate of next.cursors.keys()) sleeping.delete(aggregate)
   const tables = next.tables.map(withoutRebuildSuffix)
@@ -252,7 +274,7 @@ export function* adopt(
 ): TransactionPart<readonly string[]> {
   const now = yield* lockSettled(model)
   if (now.live.generation !== live.generation) return []
-  // The caller knows which aggregate a checkpoint of 0.5 belongs to.
+  // A checkpoint of 0.5 does not name its aggregate, so the name is taken from the checkpoint that the caller has passed.
   const named = [...live.cursors.keys()].map((name) => [name, now.live] as const)
   const cursors: Cursors = now.live.cursors.size > 0 ? now.live.cursors : new Map(named)
   const known = new Map([...(yield* readDormantCursors(model)), ...cursors])
