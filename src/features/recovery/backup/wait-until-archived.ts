@@ -1,5 +1,10 @@
 /**
  * Waits until the archive has the commits of this process's database, whichever process ships them.
+ *
+ * The archiver ships the log in rounds, and each round advances `latestMs()`, the last time that can be restored. The first
+ * round that ends after the call may have read the log before the call. The second began after it, so it has every earlier
+ * commit. The wait therefore polls until it has seen two advances. It then checks that the log came from this database, and not
+ * from a copy that ships to the same archive, and that no piece of it is missing.
  */
 
 import { CorruptDataError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
@@ -54,10 +59,16 @@ async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Pro
   const { clock, timers } = node.runtime
   // The database's clock may be ahead, so a round that is already archived must not count.
   let afterMs = Math.max(clock.wallMs(), await backup.latestMs())
+  /** The advances seen so far. At 2 the archive is checked, and a failed check lowers the count to wait for more. */
   let rounds = 0
+  /** When the last advance was seen, in monotonic time. */
   let grownMs = clock.monotonicMs()
-  /** An address may lead to the former primary for a moment after a failover. */
+  /**
+   * After this long without an advance, the source is checked. Not at once, because its address may lead to the former primary
+   * for a moment after a failover.
+   */
   const stalledMs = Math.max(3 * settings.logEveryMs, 3_000)
+  /** When that check last ran. */
   let checkedMs = grownMs
   for (let mismatches = 0; ; ) {
     const latestMs = await backup.latestMs()
@@ -74,6 +85,7 @@ async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Pro
       const source = await engine.identify()
       if (newest && (await isLogSource(backup, newest, source))) {
         const damage = await findDamage(backup, newest)
+        // Only a drill fails. An ordinary wait goes on until the archiver has replaced the damaged generation.
         if (damage && quietMs < Infinity) throw damage
         // `latestMs` may be from the generation before, which these checks say nothing about.
         const untilMs = newest.end?.untilMs ?? 0
@@ -82,12 +94,15 @@ async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Pro
       } else {
         await requireOwner(backup, source)
         await refuseFormerPrimary(backup)
-        // One mismatch may be a failover during the call.
+        // The log is from another server. The first time, the cause may be a failover during the call, so the wait starts
+        // again.
         mismatches += 1
         if (mismatches === 2) throw archiveInUseError(backup)
         rounds = 0
       }
     }
+    // A base backup of this process was refused for a reason that no retry fixes. That ends the wait only if the archive has
+    // nothing to restore yet, or belongs to another database.
     const failure = status.failures.get('base')
     if (outcomeOf(failure) === 'invalid') {
       if (latestMs === 0) throw failure

@@ -1,6 +1,11 @@
 /**
  * Election of a primary: seal a quorum of servers, then promote the most advanced of them. It is safe to run in two
  * processes at once, and to stop or pause at any step.
+ *
+ * As in Raft, each term has at most one primary. To seal a server is to take its vote: it promises to confirm no commit of an
+ * older term, and returns how far its log has got. A commit needs `confirmedBy` standbys, and a quorum is large enough to
+ * include a server with every acknowledged commit. So the most advanced voter lacks none of them. `quorum.ts` has the counting
+ * rules.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../core/errors/errors.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
@@ -25,7 +30,16 @@ export async function elect(
   await group.server(requireWinner(group, votes).name).promote(term)
 }
 
-/** An election with the primary as a voter, in which `target` catches up before it votes. */
+/**
+ * A planned election, which `target` should win. A sealed server receives no more log, so `target` is sealed last:
+ *
+ *   1. `target` catches up while the primary still takes writes. If it cannot, nothing has changed.
+ *   2. The primary is fenced: it refuses new transactions. Those in flight end, and `target` catches up again.
+ *   3. All other servers are sealed, the primary too, and `target` catches up with their votes.
+ *   4. `target` is sealed, and promoted if it has all that the others have. Otherwise the most advanced voter is promoted.
+ *
+ * The waits of steps 2 and 3 may time out without harm, because only the votes decide.
+ */
 export async function switchOver(
   runtime: Runtime,
   group: ServerGroup,
@@ -48,7 +62,10 @@ export async function switchOver(
   }
   requireWinner(group, statuses)
 
-  /** All waits together stay below `ttlMs`, after which the coordinator would begin an election of its own. */
+  /**
+   * Returns whether the condition came true in time. There are four waits, which share `ttlMs`, because after that time the
+   * coordinator would begin an election of its own.
+   */
   async function waitBriefly(condition: () => Promise<boolean>): Promise<boolean> {
     const endMs = runtime.clock.monotonicMs() + group.ttlMs / 4
     while (!(await condition().catch(() => false))) {
@@ -74,6 +91,7 @@ export async function switchOver(
     await catchUp(...others)
     const targetVotes = await seal(group, chosen, term + 1)
     const best = requireWinner(group, [...targetVotes, ...others])
+    // With equal logs, `best` is the old primary, so `target` is preferred explicitly.
     const winner = targetVotes.find((vote) => includesAll(vote, others)) ?? best
     await group.server(winner.name).promote(term + 1)
     if (winner.name === target) return
@@ -84,12 +102,14 @@ export async function switchOver(
   throw behind
 }
 
+/** Whether this log is at least as advanced as each of the others: by term first, and then by position. */
 function includesAll({ logTerm, position }: ServerStatus, others: ServerStatuses): boolean {
   return others.every(
     (other) => logTerm > other.logTerm || (logTerm === other.logTerm && position >= other.position),
   )
 }
 
+/** Returns the votes of the servers that answered. The caller checks that they are a quorum. */
 async function seal(
   group: ServerGroup,
   voters: ServerStatuses,

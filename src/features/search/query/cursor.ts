@@ -1,6 +1,15 @@
 /**
- * The pagination cursor. It keeps the weights of the words, so that scores do not move from page to page while others write.
- * Its score means nothing in another generation of the index, which therefore continues by the offset.
+ * The pagination cursor. It names the last hit of a page, and keeps the BM25 weights of the words, so that scores do not move
+ * from page to page while others write.
+ *
+ *     SCORE_SLOPE_WEIGHT_WEIGHT~ID         the short form, with one weight for each scored word
+ *     SCORE_SLOPE_WEIGHT_WEIGHT!MORE~ID    the long form
+ *
+ * MORE is `[generation, offset, candidateCount, isPartial, ...sortValues]` as JSON in base64url. The short form stands for
+ * `[null, 0, 0, false]`. The id comes last, so it may contain the separators.
+ *
+ * A generation is one build of the index. Scores mean nothing in another one, so a cursor with weights that outlives a rebuild
+ * is "foreign": the search starts again, and skips as many hits as the earlier pages had.
  */
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireText, shownValue } from '../../../core/options/arguments.ts'
@@ -25,7 +34,10 @@ export interface PageStart {
 }
 
 const lengthMax = 16_000
-/** With a page, it stays within the 10,000 hits that OpenSearch returns by default. */
+/**
+ * The largest offset of a foreign cursor. With one more page, it stays within the 10,000 hits that OpenSearch returns by
+ * default.
+ */
 const skippedMax = 5_000
 
 /**
@@ -45,6 +57,7 @@ export function encodeCursor(
   return `${[score, ranking.slope, ...ranking.weights].join('_')}${tail}~${id}`
 }
 
+/** Malformed text gives an empty list, which `parseCursor` rejects. */
 function parseMore(text: string | undefined): readonly unknown[] {
   if (text === undefined) return [null, 0, 0, false]
   try {
@@ -80,6 +93,7 @@ export function parseCursor(
   const isForeign = wordCount > 0 && numbers.length > 2 && origin !== (generation ?? null)
   const isValid =
     numbers.every((number) => number === 0 || (number > 1e-30 && number < 1e30)) &&
+    // Another generation may split the text into another number of words.
     (isForeign || numbers.length === wordCount + 2) &&
     offset >= 0 &&
     Number.isInteger(candidateCount) &&

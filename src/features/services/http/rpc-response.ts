@@ -49,11 +49,18 @@ export class RpcResponse implements ResponseReader {
   hasBody = false
   readonly #protocol: string | undefined
   readonly #decompress: (bytes: Uint8Array) => Uint8Array | undefined
-  /** Each message has a prefix of five bytes: flags, and its length. */
+  /**
+   * A chunk can end anywhere in a message, so these fields carry the position to the next `read`. Each message has a prefix of
+   * five bytes: one of flags, and a big-endian length. This counts the bytes of the current prefix that have been read.
+   */
   #prefixBytes = 0
+  /** 0x01: compressed. The last message has 0x02 in Connect, and 0x80 in gRPC-Web. */
   #flags = 0
+  /** The length so far while the prefix is read, and then the bytes of the message that are still to come. */
   #leftBytes = 0
+  /** The body of the last message, so far. */
   readonly #last: number[] = []
+  /** For `grpc-web-text`: up to three characters that do not yet make a group of four. */
   #base64 = ''
 
   constructor(status: number, headers: Readonly<ResponseHeaders>, decompress: Decompress) {
@@ -115,7 +122,10 @@ export class RpcResponse implements ResponseReader {
     }
   }
 
-  /** Each write of the server is padded by itself. */
+  /**
+   * The server encodes each write separately, so padding can occur in the middle. `atob` rejects that, and gets one piece at a
+   * time.
+   */
   #fromBase64(chunk: Uint8Array): Uint8Array {
     const text = this.#base64 + new TextDecoder().decode(chunk)
     const end = text.length - (text.length % 4)

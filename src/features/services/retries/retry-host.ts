@@ -1,6 +1,16 @@
 /**
  * Runs the retry machine for one call: it supplies the time, the endpoints and the budget, and carries out the actions. A subclass
  * sends the attempts and answers the caller.
+ *
+ * The machine (`retry-machine.ts`) makes every decision, and `retry-protocol.ts` defines its events and actions. A call goes:
+ *
+ *   1. `start` offers it to the service's queue, which limits the calls in flight. It may have to wait there for a slot.
+ *   2. With a slot, the event `began` makes the machine ask for a `pick`. The host answers at once with the event `picked`,
+ *      and the machine usually with `send`.
+ *   3. The subclass dispatches how each attempt ends, and `woke` for its timer. Either may lead to another pick.
+ *   4. When the phase becomes `over`, the timer stops and the slot is released, once.
+ *
+ * `dispatch` is reentrant: an action can dispatch another event before the remaining actions of the first have run.
  */
 import type { CallEnd } from '../../../core/primitives/calls/fair-queue.ts'
 import type { Ticket } from '../../../core/primitives/calls/lane.ts'
@@ -42,11 +52,13 @@ export interface HostedAttempt {
 export abstract class RetryHost<Context extends RetryContext, Hosted extends HostedAttempt> {
   protected readonly context: Context
   protected readonly state: RetryState
+  /** By the number of the attempt. */
   readonly #attempts: Hosted[] = []
   /** The candidate of the latest pick, until it is sent to. */
   #choice: Choice | undefined
-  /** Its slot lasts until the response begins. */
+  /** The call's place in the queue. It holds its slot until the response begins. */
   #ticket: Ticket<QueuedCall> | undefined
+  /** Whether the call has got a slot. Until then the machine has made no attempt, and the only timer is the deadline. */
   #hasBegun = false
 
   constructor(context: Context, state: RetryState) {
@@ -84,7 +96,7 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
     this.#ticket = ticket
     if (ticket.state === 'running') return void this.#begin(this.state.beganMs)
     if (ticket.state === 'ended') return void this.#refuse(ticket)
-    // The call that makes room for it must not pass on its async context.
+    // `onDecided` runs within the call that frees the slot. This call must continue in its own async context.
     const resume = captureContinuation()
     ticket.item.onDecided = (hasSlot) =>
       resume(() => this.guarded(() => (hasSlot ? this.#begin(this.nowMs()) : this.#refuse(ticket))))
@@ -123,6 +135,7 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
   protected dispatch(event: RetryEvent, nowMs: number = this.nowMs()): void {
     const { state } = this
     const ticket = this.#ticket
+    // The deadline has passed while the call was waiting in the queue.
     if (event.type === 'woke' && !this.#hasBegun && ticket) return void this.#refuse(ticket)
     const wasOver = state.phase === 'over'
     this.observe(nowMs)
@@ -132,6 +145,7 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
       if (state.winner !== undefined) this.context.slow.onAnswered(state.winner, nowMs)
       if (ticket !== undefined) this.context.queue.leave(ticket, this.#endOf(event, nowMs))
     }
+    // The balancer counts each pick as a call in flight, so one that the machine does not use must be given back.
     if (event.type === 'picked' && !actions.some(({ type }) => type === 'send'))
       this.#choice?.finish('cancelled', 0)
     for (const action of actions) this.#perform(action, nowMs)
@@ -191,7 +205,7 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
     const ids = purpose === 'hedge' ? [...avoided, ...slow.ids] : avoided
     this.#choice = this.pick(ids.length === 0 ? undefined : new Set(ids))
     const id = this.#choice?.endpoint.id
-    // A first attempt needs neither, and is by far the most common.
+    // The machine needs the endpoint's health only for later attempts, and first attempts are by far the most common.
     const state = attempts > 0 && id !== undefined ? pool.stateOf(id) : undefined
     const health = state === 'ejected' || state === 'unhealthy' ? state : 'usable'
     // A hedged attempt would take the place of a call that waits.

@@ -1,5 +1,13 @@
 /**
  * Changes which tables are broadcast, which databases hold them, and which of these is the source.
+ *
+ * A broadcast table has a full copy in each member database. One member, the source, takes all writes. Each member stores a
+ * state with a version, the source, the members and the tables (`state.ts`). Every change here has the same steps: find the
+ * source, bring the members up to its version, and write the next version in the source under the lock of its state. If the
+ * state has changed in between, the attempt starts again. The other members get the new version as a snapshot of whole tables.
+ *
+ * `adoptBroadcast` adds tables when a process starts. `setMembers` is called by the mover, the process that runs a resharding.
+ * If it removes the source from the members, that is a handover, and the new source is the successor.
  */
 
 import { ConfigurationError, StoreBusyError } from '../../../core/errors/errors.ts'
@@ -53,6 +61,7 @@ async function readSequences(set: ShardSet, shard: Shard): Promise<Side | undefi
   return readSide(shard, new Map(set.broadcast.map((table) => [table, []])))
 }
 
+/** Advances the sequences of a database past the ids in its copies, so that it can generate ids as the source. */
 async function prepareSource(side: Side | undefined): Promise<void> {
   await side?.shard.write(advanceSequences(side))
 }
@@ -91,7 +100,12 @@ export async function requireCopiesInDefault(
   }
 }
 
-/** Call it before a change of the members or tables, whose snapshot undoes writes that bypassed Holdfast. @throws {ConfigurationError} */
+/**
+ * Drift is a difference between a copy and the source at the same version, from writes that bypassed Holdfast. A change of the
+ * members or tables copies a snapshot, which undoes those writes. So call this first: it reports the drift, and changes
+ * nothing.
+ * @throws {ConfigurationError} undoing the drift would cascade to rows that are not copied.
+ */
 export async function requireHarmlessDrift(set: ShardSet): Promise<void> {
   const source = set.broadcast.length > 0 ? (await findSource(set))?.shard : undefined
   const latest = await source?.read(withSettings(source, readSnapshot(set, source)))
@@ -146,7 +160,10 @@ export function agreedCopy(copies: readonly TableCopy[]): TableCopy | undefined 
   return others.every((other) => hasSameRows(first, other)) ? first : undefined
 }
 
-/** @returns `false` if another process has changed the state. */
+/**
+ * Adds the configured tables that the state lacks. Each must have the same rows in all members in which it is not empty.
+ * @returns `false` if another process has changed the state.
+ */
 async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
   const { shard, state } = source
   const added = set.broadcast.filter((table) => !state.tables.includes(table))
@@ -157,6 +174,7 @@ async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
   await replicate(set, shard)
   const copies: TableCopy[] = []
   for (const table of added) {
+    // The copies are read without a lock. If the version has moved meanwhile, a difference may be a copy in progress.
     const copy = await findAgreedCopy(set, members, table)
     if (copy !== undefined) copies.push(copy)
     else if ((await shard.read(readState(shard)))?.version !== state.version) return false
@@ -182,6 +200,7 @@ export async function adoptBroadcast(set: ShardSet): Promise<StoredMap> {
     } else if (await adoptTables(set, source)) {
       await prepareSource(await readSequences(set, source.shard))
       await replicate(set, source.shard)
+      // The map is written last, so the next start repeats these steps if this process dies before.
       const tables = [...map.tables, ...added.map((table) => [table, []] as const)]
       await writeMap(set, { ...map, tables }, version)
     }
@@ -189,7 +208,10 @@ export async function adoptBroadcast(set: ShardSet): Promise<StoredMap> {
   throw unstableSourceError(set)
 }
 
-/** Leaves a gap for the ids that broadcasts draw until the handover. @returns a function that advances the sequences again. */
+/**
+ * Advances the successor's sequences past those of the source, with a gap for the ids that broadcasts draw until the handover.
+ * @returns a function that advances them again, to call after the handover.
+ */
 async function prepareSuccessor(
   set: ShardSet,
   source: Shard,
@@ -203,9 +225,12 @@ async function prepareSuccessor(
 }
 
 /**
- * Waits for the lock like a broadcast. Those that have committed meanwhile do not stop it, or steady writes would do so for ever.
- * Their copies hold the lock of each member until they commit, except on SQLite.
- * @returns `false` if anything else has changed since the state was read.
+ * Writes the version with the new members, under the lock that broadcasts take too.
+ *
+ * Broadcasts that have committed since the state was read are tolerated, or steady writes would prevent the change for ever. No
+ * member skips such a version, because a broadcast holds the lock of each member until its copy there has committed. On SQLite
+ * the copies are written only after the source's commit, so there the version must be unchanged.
+ * @returns `false` if the caller must read the state again.
  */
 function* changeMembers(
   { shard, state }: Holder,

@@ -1,6 +1,16 @@
 /**
  * Writes a broadcast to the other databases before its source commits, in transactions that stay open. So a change that one of them
  * rejects is applied nowhere, and no write gets between the check and the copy.
+ *
+ * The source is the database in which the user's work has run, and the others hold copies. The order is:
+ *
+ *   1. `propose` reads the row events that the work has logged, and offers them to each copy (`replay/copy.ts`).
+ *   2. A copy that is `behind` or `stale` is repaired, and gets the offer once more.
+ *   3. A copy that still refuses, or whose rows differ, gets a snapshot of the whole tables. Without events, all copies do.
+ *   4. The new version is written in the source, and the caller commits there. That commit decides the broadcast.
+ *   5. `complete` commits the copies. Any that fails is written again from the source. `withdraw` rolls them back.
+ *
+ * On SQLite, steps 1 to 3 are only a trial that is rolled back, and `complete` writes the copies.
  */
 
 import { errorMessage } from '../../../core/errors/describe-error.ts'
@@ -70,9 +80,13 @@ function settle<Value>(values: readonly Awaitable<Value>[]): Awaitable<Value[]> 
   return Promise.allSettled(values).then(() => Promise.all(values))
 }
 
-/** The `written` of a state must fit into a TEXT column of MySQL. */
+/** The most row digests that a state keeps in `written`, because it must fit into a TEXT column of MySQL. */
 const writtenMax = 4_000
 
+/**
+ * Reads the tables of the source after the work, and describes how they have changed, for the safety checks of `snapshot.ts`.
+ * The description comes from the events if there are any, and else from the SQL and the tables before the work.
+ */
 function* readOwnSnapshot(
   { router: { set }, source, previous, state, before, statements }: OpenBroadcast,
   recorded: Recorded | undefined,
@@ -90,6 +104,7 @@ function* readOwnSnapshot(
     copies,
     rewrites,
     changes: recorded.actions.flatMap(changesOf),
+    // A recorded broadcast has not read the previous rows. They are known only if it has changed nothing.
     before: recorded.actions.length === 0 ? copies : undefined,
   }
 }
@@ -150,6 +165,7 @@ class Copies {
       pending = yield* this.#offerEvents(pending, { state, actions, router, followsLog })
     }
 
+    // `before` is set if the work was not recorded. The comparison is then needed even without copies, for the new state.
     if (pending.length > 0 || open.before !== undefined) {
       const own = yield* this.#atSource(readOwnSnapshot(open, recorded))
       if (open.before) {
@@ -189,6 +205,7 @@ class Copies {
     const opening = targets.map((target) =>
       andThen(openCopy(router.set, target, workOf(target), options), (copy) => {
         if (copy.outcome === 'applied') this.#held.push(copy)
+        // A copy has a version that the source has not committed. An interrupted migration leaves that behind.
         if (copy.outcome === 'current') throw missingMigrationError(source.name)
         return copy
       }),
@@ -197,7 +214,7 @@ class Copies {
     return copies.filter(({ outcome }) => outcome !== 'applied')
   }
 
-  /** Reads the catalog of a stale copy again, and gives one that is behind the previous version. */
+  /** For a `stale` copy, reads its catalog again. For one that is `behind`, commits the previous version there from the log. */
   *#repair({ target, outcome }: OpenCopy): Task<void> {
     const { router, source, previous } = this.#open
     const { set } = router

@@ -1,4 +1,19 @@
-/** Finds the `Rewrites` of a broadcast that has to be copied as a snapshot: from its events if it has any, and else from its SQL. */
+/**
+ * Finds the `Rewrites` of a broadcast that has to be copied as a snapshot: from its events if it has any, and else from its
+ * SQL.
+ *
+ * A snapshot has only the final rows. These changes cascade differently in the source than a copy of those rows would:
+ *
+ *     rekeyed    UPDATE plans SET id = 9 WHERE id = 1        looks like a deletion and an insertion
+ *     shifted    UPDATE plans SET id = id + 1                looks like updates of other columns, as rows take each other's keys
+ *     refilled   DELETE FROM plans; INSERT INTO plans …      may look like no change, although the deletion has cascaded
+ *
+ * `requireSafeCopy` refuses such a snapshot where sharded rows refer to the table. So a table that is listed needlessly can
+ * cause a refusal, and one that is missed can leave rows with the wrong parent, or delete them.
+ *
+ * Events show each changed key. The SQL is only searched with patterns, after `codeOf` has put it in lower case and removed its
+ * strings, comments and quotes. The patterns do not see what triggers and routines do.
+ */
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import { codeOf, nameInCode } from '../guard/direct-writes.ts'
 import { type Action, type Change, changesOf, type Image } from './recording/events.ts'
@@ -10,7 +25,7 @@ export function rewritesOfActions(shapes: readonly Shape[], actions: readonly Ac
   const rekeyed = new Set<string>()
   const shifted = new Set<string>()
   const refilled = new Set<string>()
-  /** The keys that rows have given up, and the list of the table if another row takes one. */
+  /** For each key that a row has given up, the set that its table joins if a later row takes that key. */
   const freed = new Map<string, Set<string>>()
   for (const action of actions) {
     for (const { table, verb, before, after } of [...action.replaced, ...changesOf(action)]) {
@@ -53,12 +68,13 @@ function rewritesOfSql(
   for (const { table, primaryKey } of shapes) {
     const name = String.raw`${nameInCode(table)}\b`
     const into = String.raw`into (?:\w+ ?\. ?)?${name}`
+    /** Whether an insert into the table follows the first statement with this verb that names the table. */
     function isInsertedAfter(verb: string): boolean {
       const start = code.search(new RegExp(String.raw`\b${verb}\b[^;]*\b${name}`))
       return start >= 0 && new RegExp(into).test(code.slice(start))
     }
     const values = findAssignments(code, table, primaryKey)
-    // One constant cannot be the former key of another row that has moved.
+    // A single assignment of a literal or parameter moves at most one row, so no row can take a key that another has given up.
     const isConstant = values.length === 1 && /^[\s\d$?.-]*$/.test(values.join())
     if (values.length > 0) rekeyed.push(table)
     if (values.length > 0 && (!isConstant || isInsertedAfter('update'))) shifted.push(table)
@@ -70,9 +86,9 @@ function rewritesOfSql(
 
 export interface Comparison {
   readonly rewrites: Rewrites
-  /** As in `Snapshot`. */
+  /** The `rowDigest` of each row that the source is known to have updated or deleted. A copy may cascade for these. */
   readonly written: readonly string[]
-  /** For `requireKeptKeys`. */
+  /** For `requireKeptKeys`. In a rekeyed table, an added row counts as an update, because it may be an old row with a new key. */
   readonly changes: readonly Change[]
 }
 
@@ -89,7 +105,7 @@ export function compareTables(
   const changes: Change[] = []
   for (const copy of after) {
     const own = [...diffCopies(before.find(({ table }) => table === copy.table) ?? copy, copy)]
-    // Among rows that are added, one that is missing may only have a new key.
+    // A missing row counts as deleted only if the SQL deletes, or no row was added. Otherwise it may only have a new key.
     const areGone = hasDeleted || own.every(([, { verb }]) => verb !== 'INSERT')
     const isRekeyed = rewrites.rekeyed.includes(copy.table)
     for (const [id, change] of own) {
@@ -102,6 +118,7 @@ export function compareTables(
   return { rewrites, written, changes }
 }
 
+/** Judges by the SQL alone whether the statements may have fired the action of one of these foreign keys. */
 export function mayCascade(
   dialect: SqlDialect,
   references: readonly Reference[],

@@ -4,6 +4,11 @@
  *
  * The final rows do not show how they came about. So there is one rule: a copy must not cascade into sharded rows, unless the
  * source is known to have made just that change.
+ *
+ * For example, the copy has plan 7 and the snapshot does not, and sharded subscriptions refer to it with ON DELETE CASCADE. If
+ * the broadcast has deleted plan 7, `written` lists it, and the copy deletes it with its subscriptions. If somebody has
+ * inserted it into this copy alone, `written` does not list it, and the snapshot is refused. `rewrites.ts` has examples of the
+ * changes that the final rows hide altogether.
  */
 
 import {
@@ -44,7 +49,7 @@ export interface Rewrites {
 export interface Snapshot {
   readonly state: BroadcastState
   readonly copies: readonly TableCopy[]
-  /** The `rowDigest` of each row that the source has deleted or updated for this version. */
+  /** The `rowDigest` of each row that the source is known to have deleted or updated for this version. `any` allows all rows. */
   readonly written?: readonly string[] | 'any' | undefined
   readonly rewrites?: Rewrites | undefined
   /** The previous version in the source. */
@@ -103,7 +108,10 @@ export function* requireMigration(target: Shard, { migration }: BroadcastState):
     throw missingMigrationError(target.name)
 }
 
-/** Returns whether a copy that writes this change would delete or detach the rows that refer to it. */
+/**
+ * Returns whether a copy that writes this change would delete or detach the rows that refer to it. An update does so only under
+ * SET NULL or SET DEFAULT: CASCADE keeps them with their parent, and RESTRICT makes the write fail.
+ */
 function detaches(reference: Reference, change: Change): boolean {
   const { parent, onDelete, onUpdate = 'CASCADE' } = reference
   if (change.verb === 'DELETE') return isSameName(parent, change.table) && onDelete !== undefined
@@ -111,8 +119,16 @@ function detaches(reference: Reference, change: Change): boolean {
 }
 
 /**
- * Call it before the copy is written. Returns the rows to write.
- * @throws {InvalidArgumentError | ConfigurationError}
+ * Call it before the copy of one table is written. It makes two checks for each foreign key to the table, and each fails only
+ * if rows outside the broadcast tables really refer to the rows in question:
+ *
+ *   1. The source may have changed keys, or deleted rows and inserted them again (`rewrites`), which a copy cannot repeat.
+ *   2. The copy would delete or detach the children of a row that the source is not known to have written.
+ *
+ * @param present the rows that the copy has. `wanted` are those of the source.
+ * @returns the rows to write.
+ * @throws {InvalidArgumentError} from the first check.
+ * @throws {ConfigurationError} from the second, or if the role cannot read the referring rows.
  */
 export function* requireSafeCopy(
   set: ShardSet,
@@ -138,9 +154,10 @@ export function* requireSafeCopy(
   const expected = before?.find((copy) => copy.table === table)
   const rows = new Map(wanted.rows)
   for (const reference of references.filter(({ parent }) => isSameName(parent, table))) {
-    // One changed row cannot hide a new key.
+    // A new key shows as two changes, a deletion and an insertion, so a single change cannot be one.
     const isRekeyed = rewrites?.rekeyed.includes(table) && changes.length > 1
     const rewritten = isRekeyed ? changes.filter(([, { verb }]) => verb !== 'INSERT') : []
+    // The difference does not show which rows were shifted or refilled, so all rows are suspect.
     const isHidden = isShifted || (isRefilled && reference.onDelete !== undefined)
     const ids = isHidden ? [everyRow] : rewritten.map(([id]) => id)
     if (yield* reaches(reference, ids)) {
@@ -156,7 +173,8 @@ export function* requireSafeCopy(
       const wouldCascade = yield* reaches(reference, unknown)
       if (!wouldCascade) continue
     } catch (error) {
-      // Row security hides what refers to these rows, so they stay as they are.
+      // Row security or a missing privilege hides what refers to these rows. If the source's previous rows are known, these are
+      // not part of this broadcast, so they stay as they are.
       if (!(error instanceof ConfigurationError) || expected === undefined) throw error
       for (const id of unknown) rows.set(id, present.rows.get(id) ?? [])
       continue

@@ -1,6 +1,16 @@
 /**
  * A broadcast in the transaction of its source. That locks the state, so broadcasts run one at a time, and stores the events with its
  * commit. It commits only once every copy has the previous version, so the log needs no older events.
+ *
+ * The source is the one database that takes the writes to broadcast tables. The caller runs these steps in one transaction:
+ *
+ *   1. `beginAtSource` locks the state, and starts the recording: triggers then log each changed row as an event.
+ *   2. The user's work runs.
+ *   3. `readRecorded` reads the events, which the caller gives to the other databases (`proposal.ts`).
+ *   4. `endAtSource` writes the new version.
+ *
+ * A broadcast is recorded only if every member can record, all have the same columns, and the source's cached catalog (its
+ * `Recorder`) is current. Otherwise step 1 reads the whole tables into `before`, and the copies get a snapshot.
  */
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
@@ -36,10 +46,11 @@ export interface OpenBroadcast {
   /** The version that it writes. */
   readonly state: StoredState
   readonly recorder: Recorder
-  /** Given if it is not recorded. */
+  /** The tables before the work. It is set exactly if the broadcast is not recorded. */
   readonly before: readonly TableCopy[] | undefined
   /** The caller adds the SQL of the work. */
   readonly statements: string[]
+  /** SQLite: drops the temporary triggers that record. */
   readonly endRecording: Steps<void> | undefined
 }
 
@@ -107,6 +118,8 @@ export function* beginAtSource(
   const isRecorded =
     textOf(locked.row.fingerprint ?? '') === recorder.fingerprint &&
     canAllRecord(set, previous, recorder)
+  // `prepareBroadcast` can be skipped only if the previous version is in the log, from which a copy that lacks it can get it
+  // during this broadcast.
   if (!isPrepared && !(isRecorded && previous.log)) return undefined
   const state = { ...previous, version: previous.version + 1, log: undefined, written: undefined }
   const before = isRecorded ? undefined : yield* readTables(set, source, previous)
@@ -116,6 +129,7 @@ export function* beginAtSource(
       : undefined
   const open = { router, source, previous, state, recorder, before, statements: [], endRecording }
   const settings = sourceSettings(open)
+  // The locking statement has set the variables for a recording on a server. Every other case sets them here.
   if (settings.length > 0 && !(isRecorded && expectsLog)) yield* setVariables(source, settings)
   return open
 }
@@ -128,6 +142,8 @@ export function* readTables(
   rowsMax?: number,
 ): Steps<TableCopy[]> {
   const { name: dialect } = source.dialect
+  // On MySQL, a plain read shows the transaction's snapshot. If that has another version than the locked row, it has old rows
+  // too.
   const hasOldSnapshot =
     dialect === 'mysql' && (yield* readState(source))?.version !== locked.version
   const steps = readCopies(set, { ...source, hasOldSnapshot }, locked, { rowsMax })
@@ -141,6 +157,7 @@ export function* readTables(
     }
   }
   yield* query('SAVEPOINT broadcast_read')
+  // The rollback to the savepoint undoes the local settings that this read makes.
   const result = yield* withSettings(source, steps)
   yield* query('ROLLBACK TO SAVEPOINT broadcast_read; RELEASE SAVEPOINT broadcast_read')
   return result
@@ -151,7 +168,8 @@ export function* afterWork<Result>(source: Shard, steps: Steps<Result>): Steps<R
   try {
     return yield* steps
   } catch (cause) {
-    // The first is a deferred constraint, which the user would have got from the commit.
+    // Class 23 is a violated deferred constraint, which the user would have got from the commit, so it stays unchanged. 25P02
+    // means that an earlier error has aborted the transaction.
     if (/^23/.test(Object(cause).code)) throw cause
     if (Object(cause).code !== '25P02') throw shardError(source.name, cause)
     throw new InvalidArgumentError(
@@ -185,7 +203,9 @@ export function* readRecorded(
   const keys = ['earlier', 'recent'] as const
   const lengths = keys.map((name) => `coalesce(length(${readVariable(dialect, name)}), 0)`)
   const prelude = dialect.name === 'postgres' && isFinal ? 'SET CONSTRAINTS ALL IMMEDIATE; ' : ''
-  // One round trip reads the events and checks the catalog, the sizes and the guard's keys. The join gives a row without events too.
+  // One round trip reads the events and three facts. `is_known`: the catalog is still the cached one. `too_large`: the index of
+  // a table that has grown beyond `rowsMax`, or -1. `inserted_keys`: not 0 if triggers have inserted sharded rows, whose keys
+  // must be checked. The left join gives a row with the facts even without events.
   const rows = yield* query(`${prelude}SELECT ${eventColumns}, facts.* FROM (
       SELECT CASE WHEN ${fingerprintSql(source, recorder.tables)} = ${textLiteral(dialect, recorder.fingerprint)} THEN 1 ELSE 0 END AS is_known,
         CASE WHEN 1 = 0 THEN -1 ${sizes.join(' ')} ELSE -1 END AS too_large,

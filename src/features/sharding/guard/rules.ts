@@ -1,5 +1,15 @@
 /**
  * What the guard checks for each row of a table, as SQL conditions over `OLD` and `NEW`.
+ *
+ * A transaction states in session variables what it may write (`settings.ts`), and `triggers.ts` turns these rules into
+ * triggers that compare each row with them. There are two kinds of transaction, which `hasKeysSql` tells apart:
+ *
+ *   - One with shard keys, such as `shard(7).transaction()`. It may write the sharded rows of those keys, and no broadcast table.
+ *   - A broadcast, which has no keys. It may write broadcast tables, whose triggers and cascades may write sharded rows.
+ *
+ * In both, a row must keep its shard key, be in the right table shard, and not refer to a row of another key. A `Refusal`
+ * raises an error when its condition holds. What SQL cannot decide goes into `records`, and JavaScript checks it before the
+ * commit.
  */
 
 import type { Dialect } from '../database/dialects.ts'
@@ -62,12 +72,15 @@ export const hasKeysSql = ({ set, dialect }: RuleContext): string =>
 export function rulesOf(context: RuleContext, table: string, event: TriggerEvent): Rules {
   const { set, map, dialect } = context
   const columns = set.tables.get(table)
-  // In a broadcast, cascades may update and delete sharded rows of any key.
+  // The key is compared only in a transaction with keys. In a broadcast, cascades may update and delete sharded rows of any
+  // key.
   const hasKeys = hasKeysSql(context)
+  // A table without key columns is a broadcast table.
   if (columns === undefined)
     return { refusals: [{ when: hasKeys, violation: 'a write outside broadcast()' }] }
   const keyOf = (row: string): string => keySql(dialect, row, columns, map.kinds)
   const edge = `'${listSeparator}'`
+  // The variable `keys` has a separator on both sides of each key, so a search for 7 does not find 17.
   const listed = concat(dialect, [edge, keyOf(event === 'INSERT' ? 'NEW' : 'OLD'), edge])
   const refusals: Refusal[] = [
     {
@@ -92,18 +105,24 @@ export function rulesOf(context: RuleContext, table: string, event: TriggerEvent
   }
 }
 
-/** Each database runs the triggers of broadcast tables, so they may write its sharded rows. A direct write would reach only the source. */
+/**
+ * The rules for a sharded table during a broadcast. Each database runs the triggers of broadcast tables, so these may write its
+ * sharded rows. A direct write is refused, because it would reach only the source.
+ * @param entry the key of an inserted row. It is recorded, so that `requireOwnKeys` can check that the database holds it.
+ */
 function broadcastRules(context: RuleContext, event: TriggerEvent, entry: string): Rules {
   const { set, dialect } = context
   const isBroadcast = `NOT (${hasKeysSql(context)})`
   const insertion: Refusal = { when: isBroadcast, violation: 'an insert by broadcast()' }
   if (set.broadcast.length === 0) return { refusals: event === 'INSERT' ? [insertion] : [] }
-  // SQLite has no routines, so the text of a statement shows a direct write.
+  // Whether a trigger has made this write. SQLite cannot tell, so there `direct-writes.ts` finds direct writes in the text of
+  // each statement, which is enough because SQLite has no routines.
   const isNested = {
     postgres: 'pg_trigger_depth() > 1',
     mysql: `${mysqlDepth.read} > 0`,
     sqlite: '1',
   }[dialect.name]
+  // In the mode `repair`, a copy rewrites rows whose triggers have already fired, so their effect would be applied twice.
   const refusals: Refusal[] = [
     { when: isLogMode(set, dialect, ['repair']), violation: 'a repeated trigger' },
   ]
@@ -120,6 +139,15 @@ function broadcastRules(context: RuleContext, event: TriggerEvent, entry: string
   return { refusals }
 }
 
+/**
+ * Checks that the row is in the right table shard, in one of three ways:
+ *
+ *     implied    the shard key determines the table, and the variable `tables` lists the allowed ones
+ *     computed   the rule is an integer modulo, which SQL can evaluate
+ *     recorded   only JavaScript can evaluate the rule, so the table key is recorded for it
+ *
+ * `tables` is `*` if the caller has chosen the tables itself, which switches off the list and the recording.
+ */
 function tableRules({ set, map, dialect }: RuleContext, table: string): Rules {
   const shards = [...set.tableShards.values()].find(({ names }) => names.includes(table))
   if (shards === undefined) return { refusals: [] }
@@ -143,6 +171,7 @@ function tableRules({ set, map, dialect }: RuleContext, table: string): Rules {
   return { ...refuse(`${key} IS NULL`), records: [{ when: isUnchecked, entry }] }
 }
 
+/** Refuses a row whose parent has another shard key, because a resharding could separate the two. */
 function referenceRule(
   { set, map, dialect }: RuleContext,
   foreignKey: ShardedLink,

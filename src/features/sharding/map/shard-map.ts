@@ -1,6 +1,16 @@
 /**
  * The shard map: one record with the definition that all processes share, and the database of each bucket after the last
  * resharding. The first process makes it. If it is lost, it is made again from what the databases hold.
+ *
+ * `openMap` loops: it reads the map, computes one next step, and writes that by compare-and-set, until no step is left. So any
+ * number of processes can start at once, and one can continue where another has died. The steps are:
+ *
+ *     no map, new databases         check the existing rows, and write the owners with `isEnrolled: false`
+ *     no map, enrolled databases    rebuild the owners from the buckets that the databases hold
+ *     not enrolled                  store its buckets in each database, and set `isEnrolled`
+ *     a table is new                check that its rows are in the right shards, and add it to `tables`
+ *
+ * If a running pool could still write the new table in the default database, it first goes into `pendingTables`.
  */
 
 import {
@@ -210,6 +220,7 @@ async function checkAddedTables(
   try {
     await requirePlacedRows(added, ownerShards(added, map), map, advice)
   } catch (error) {
+    // The tables cannot be added, so the announcement is withdrawn, and other processes may use them again.
     if (error instanceof ConfigurationError && isAnnounced)
       await writeMap(added, { ...map, pendingTables: others }, version)
     throw error
@@ -282,6 +293,7 @@ async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
     if (storedSplits && storedSplits.placements.length > (splits?.placements.length ?? 0))
       splits = storedSplits
     for (const [number, bucket] of holdings.buckets) {
+      // The holder wins. During a move there may be none, and then either side will do, because the router follows redirects.
       if (isHeld(bucket) || !ownerByBucket.has(number)) ownerByBucket.set(number, shard.name)
     }
   }
@@ -302,6 +314,7 @@ async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
     if (set.guard !== false) await requireDistinctCounters(set, ownerShards(set, { owners }))
     return { ...map, owners, hasFullGuard: true }
   }
+  // Another process may have written the map meanwhile, and be halfway through enrolling. Its buckets would look incomplete.
   const created = await findMap(set)
   if (created) return undefined
   return recoverOwners(set, map, ownerByBucket, splits)
@@ -326,6 +339,7 @@ function recoverOwners(
     )
   }
   if (splits === undefined) return { ...map, owners }
+  // A retired bucket has no rows. It gets a database that is in use, so that `owners` names no database needlessly.
   const live = owners.find((_, at) => !isRetired(splits, at)) ?? ''
   const current = owners.map((name, at) => (isRetired(splits, at) ? live : name))
   return { ...map, format: 2, splits, owners: current }

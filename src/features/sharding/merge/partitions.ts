@@ -1,5 +1,19 @@
 /**
  * Rows are partitioned twice: among databases, and among the physical tables of one database. One proof serves both.
+ *
+ * The proof (`locality.ts`) asks whether two rows are always in the same partition. This file answers by locators: named lists
+ * of columns whose values determine the partition. With `orders` and `items` sharded by `user_id`, and a foreign key between
+ * them:
+ *
+ *     table    locator        columns
+ *     orders   shard key      user_id
+ *     orders   orders(id)     id
+ *     items    shard key      user_id
+ *     items    items(id)      id
+ *     items    orders(id)     order_id
+ *
+ * `items.order_id = orders.id` equates the columns of two locators with the same name, so the joined rows are in one database.
+ * `items.id = orders.id` proves nothing.
  */
 
 import type { Router } from '../map/router.ts'
@@ -53,6 +67,9 @@ export function byDatabase({ set }: Router, catalog: QueryCatalog, route: ReadRo
   }
 }
 
+/**
+ * Tables with the same rule, count and key types put equal keys at the same index, so these three make the name of the locator.
+ */
 export function byTable({ set, tableKinds }: Router, route: ReadRoute): Partitioning {
   const rules = [...set.tableShards.values()].map(({ by }) => by)
   return {
@@ -72,6 +89,7 @@ export function tablesIn(partitions: Partitions, root: SyntaxNode): TableReferen
   for (const node of nodes) {
     if (partitions.staged.has(node)) continue
     const body = partitions.scopes.relations.get(node)?.body
+    // The first children of a query are the definitions of its WITH. They count only where a relation uses them.
     const skipped = (isQuery(node) && node.with?.tables.length) || 0
     for (const child of body ? [body] : childrenOf(node).slice(skipped)) nodes.add(child)
   }
@@ -81,7 +99,11 @@ export function tablesIn(partitions: Partitions, root: SyntaxNode): TableReferen
 export const isPartitioned = (partitions: Partitions, node: SyntaxNode): boolean =>
   tablesIn(partitions, node).length > 0
 
-/** The column of a partitioned table behind a binding. Origins with the same `path` are of one row. */
+/**
+ * Follows a column through derived tables to the partitioned table that it comes from. `path` lists the relations on the way,
+ * so origins with the same path are columns of one row, and the two sides of a self-join differ. A staged subquery has no
+ * origin, because its rows are the same in every partition.
+ */
 function originOf(partitions: Partitions, binding: Binding | undefined) {
   const all = [...partitions.scopes.relations.values()]
   let path = ''
@@ -105,7 +127,12 @@ function originOf(partitions: Partitions, binding: Binding | undefined) {
 
 export type Equality = readonly [Binding | undefined, Binding | undefined]
 
-/** Whether the equalities put the rows on their left and right into one partition. */
+/**
+ * Whether the equalities put the rows on their left and right into one partition. They must cover all columns of a locator, and
+ * on each side those columns must come from one row.
+ * @param ignoresNulls whether rows with a null there do not matter, as in a join condition, which drops them. Otherwise the
+ * columns must never be null: GROUP BY, for example, would put the nulls of all partitions into one group.
+ */
 export function areColocated(
   partitions: Partitions,
   equalities: readonly Equality[],

@@ -99,7 +99,19 @@ async function startRewind(
   await query(`COPY (SELECT WHERE false) TO PROGRAM ${literal(detached)}`)
 }
 
-/** `pg_rewind` copies the primary's configuration, so the server's own is put back, with its promise of the term. */
+/**
+ * The script runs in the data directory, with nobody waiting for it. Its steps, and what a failure of each leaves behind:
+ *
+ *   1. Create the lock folder. If it exists, this term has had its attempt, and the script exits.
+ *   2. Refuse under a container or systemd, which would kill the script together with the server.
+ *   3. Stop the server. If it has not promised exactly this term, the request is outdated: unlock and start it again.
+ *   4. Try a dry run, twice, and save the configuration. If either fails, start the server unchanged.
+ *   5. Rewind. If that fails, the data directory may be half rewritten, so the server stays stopped.
+ *   6. Put the saved configuration back, point it at the primary, and start the server as a standby.
+ *
+ * Step 6 is needed because `pg_rewind` copies the primary's configuration over the server's own, which has its promise of the
+ * term. `fail` keeps the lock and writes the log to `failed` in it, which the next `startRewind` reports.
+ */
 function buildScript({ term, follow, source }: Rewind, programs: string): string {
   const setting = `primary_conninfo = '${follow.replaceAll(/['\\]/g, '$&$&')}'`
   return `umask 077; data=$PWD; bin=${shellQuote(programs)}; lock=$data/${lockFolder(term)}

@@ -3,6 +3,16 @@
  *
  * A stored image has a line of JSON with the column names and the session's settings, and then the values. It therefore stays
  * readable when the columns change.
+ *
+ * An image is a row before or after a change. The log is flat, and `toActions` groups it into actions: the rows that the user
+ * wrote, which a copy must write too, and their effects, which the copy's own triggers and cascades will produce. Each engine
+ * logs in another order. For an update of `plans` whose BEFORE trigger inserts into `audit`:
+ *
+ *     Postgres   BEFORE UPDATE plans, NESTED INSERT audit, UPDATE plans
+ *     MySQL      NESTED INSERT audit, UPDATE plans
+ *     SQLite     BEFORE UPDATE plans, BEFORE INSERT audit, INSERT audit, UPDATE plans
+ *
+ * Each gives one action, with the update in `rows` and the insert in `effects`.
  */
 
 import type { Dialect } from '../../database/dialects.ts'
@@ -96,10 +106,18 @@ function toChange(dialect: Dialect, { table, verb, oldRow, newRow }: RowEvent): 
 
 const newAction = (): Action => ({ rows: [], effects: [], replaced: [] })
 
-/** Row triggers fire at the end of their statement, so a function that it calls can put its own rows in between. */
+/**
+ * A copy repeats each action as one statement. So an action that has rows ends at the marker of the next statement, between a
+ * TRUNCATE and other rows, and before a second change of one of its rows, which one statement cannot make.
+ *
+ * The last case needs its own check, because markers do not separate all statements: row triggers fire at the end of their
+ * statement, so a function that it calls can put its own rows in between.
+ */
 function postgresActions(dialect: Dialect, events: readonly RowEvent[]): Action[] {
   const actions = [newAction()]
+  /** The new images of the current action. An event whose old image is among them changes that row again. */
   const written = new Set<string>()
+  /** The markers of the current action, such as `UPDATE plans`. */
   let verbs = new Set<string>()
   for (const event of events) {
     const isMarker = event.verb.startsWith(markers.before)
@@ -134,7 +152,10 @@ function postgresActions(dialect: Dialect, events: readonly RowEvent[]): Action[
   return actions
 }
 
-/** The effects of a row's triggers come before it. Its cascades fire no triggers. */
+/**
+ * Each direct row ends an action, because the effects of its triggers are logged before it. Cascades fire no triggers on MySQL,
+ * so they are not in the log.
+ */
 function mysqlActions(dialect: Dialect, events: readonly RowEvent[]): Action[] {
   const actions = [newAction()]
   for (const event of events) {
@@ -154,6 +175,7 @@ function mysqlActions(dialect: Dialect, events: readonly RowEvent[]): Action[] {
  */
 function sqliteActions(dialect: Dialect, events: readonly RowEvent[]): Action[] {
   const actions: Action[] = []
+  /** A stack of the markers whose rows have not come yet. `start` is the number of actions at the time of the marker. */
   const open: { readonly id: string; readonly start: number; readonly replaced: Change[] }[] = []
   for (const event of events) {
     const id = `${event.verb.replace(markers.before, '')} ${event.table} ${event.oldRow}`
@@ -162,9 +184,10 @@ function sqliteActions(dialect: Dialect, events: readonly RowEvent[]): Action[] 
     else if (event.verb === markers.conflict)
       open.at(-1)?.replaced.push({ ...toChange(dialect, event), verb: 'DELETE' })
     else {
-      // A row that was skipped leaves its marker behind.
+      // A row that was skipped, as by OR IGNORE, leaves its marker behind. So the markers above the matching one are dropped.
       const at = open.findLastIndex((marker) => marker.id === id)
       const [marker] = at < 0 ? [] : open.splice(at)
+      // What looked like actions since the marker were this row's effects.
       const effects = actions.splice(marker?.start ?? actions.length).flatMap(changesOf)
       actions.push({ rows: [toChange(dialect, event)], effects, replaced: marker?.replaced ?? [] })
     }

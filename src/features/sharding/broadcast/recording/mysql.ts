@@ -1,8 +1,20 @@
 /**
- * The triggers that record broadcasts on MySQL and MariaDB.
+ * The triggers that record broadcasts on MySQL and MariaDB. They append the old and new image of each row to the row log
+ * (`events.ts`), while the session variables of `guard/settings.ts` say that a broadcast is running.
  *
- * They name columns, so `ALTER TABLE` makes them stale. They then skip the row and let the write pass, and the broadcast notices
- * by `mysqlFingerprint`. The server has no trigger depth, so a pair of our triggers encloses those of the user, and counts it.
+ * The log must tell the user's rows from those that triggers write, and the server has no trigger depth. So for each timing at
+ * which the user has triggers, such as BEFORE UPDATE, a pair of ours encloses them. The order of firing is:
+ *
+ *   1. our opening trigger: raises the depth
+ *   2. the user's triggers: what they write is logged as NESTED
+ *   3. our closing trigger: lowers the depth
+ *   4. for AFTER, our logging trigger
+ *
+ * In a copy, a row already has the values that the source's BEFORE triggers gave it. So there the opening trigger saves NEW in
+ * variables, and the closing one restores it, which undoes what the user's triggers have assigned.
+ *
+ * The triggers name columns, so `ALTER TABLE` makes them stale. They then skip the row and let the write pass, and the
+ * broadcast notices by `mysqlFingerprint`.
  */
 
 import { textOf } from '../../../../core/sql/join/runner.ts'
@@ -52,6 +64,7 @@ function imageSql(dialect: Dialect, shape: Shape, row: string): string {
     ${mysqlValuesSql(dialect, shape, row)}) USING utf8mb4)`
 }
 
+/** Runs the body, but ignores the error of a column that no longer exists. */
 const unlessStale = (body: string): string =>
   `BEGIN DECLARE EXIT HANDLER FOR ${mysqlErrors.noColumn} BEGIN END; ${body} END;`
 
@@ -134,7 +147,10 @@ export function mysqlFingerprint(tables: readonly string[]): string {
   return `CAST(CONCAT_WS('-', ${tablesFingerprint(names)}, ${triggers}, ${references}) AS BINARY)`
 }
 
-/** An account without TRIGGER sees no triggers. So the installer records for which table it made them, in a row of `holdfast_shard`. */
+/**
+ * An account without the privilege TRIGGER sees no triggers. So the installer leaves a receipt in a row of `holdfast_shard`:
+ * the fingerprint of the table for which it made them, and whether the user has triggers there.
+ */
 const receiptScope = ({ scope }: Shard, table: string): string => `${scope} log ${digestOf(table)}`
 
 export interface MysqlTriggers {
@@ -160,9 +176,11 @@ export function* inspectOnMysql(
   const users = present.filter(({ name }) => !name.startsWith('holdfast_guard_'))
   const definitions = defineTriggers(set, shard, shape, users)
   const prefix = `holdfast_guard_log_${guardTag(set)}_`
-  // A user's trigger that was created later fires outside our pair.
+  // Our names contain this digest, so outdated triggers are known by name. It includes the user's triggers, because one that
+  // was created later fires outside our pair.
   const digest = digestOf(String([definitions, users.map(({ name }) => name)]))
   const own = present.map(({ name }) => name).filter((name) => name.startsWith(prefix))
+  // `present` is in the order of firing. Each trigger of the user must be followed by one of ours with the same timing.
   const isEnclosed = users.every(({ name, time }) =>
     present
       .slice(present.findIndex((one) => one.name === name))
@@ -179,6 +197,7 @@ export function* inspectOnMysql(
   )).rows
   const actual = textOf(found.actual)
   const receipt = JSON.parse(textOf(found.receipt ?? '{}'))
+  // No trigger is visible, but the receipt says that they were installed for the table as it is now.
   const areHidden = present.length === 0 && receipt.tables === actual
   const hasUserTriggers = areHidden ? receipt.hasUserTriggers === true : users.length > 0
   if (areHidden || (isInstalled && receipt.tables === actual))

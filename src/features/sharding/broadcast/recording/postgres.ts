@@ -2,6 +2,18 @@
  * The triggers that record broadcasts on Postgres. They name no column, so they survive any `ALTER TABLE`.
  *
  * `WHEN` is evaluated as the row is written, so there `pg_trigger_depth()` tells the user's statement from cascades and triggers.
+ *
+ * Each trigger has a role. The first six are on broadcast tables, and the last is on sharded tables:
+ *
+ *     statement   logs a marker at the start of the user's statement, or the TRUNCATE
+ *     row         logs a row of the user's statement
+ *     nested      logs a row that a trigger or cascade has written
+ *     save        in a copy, keeps NEW before the user's BEFORE triggers run
+ *     restore     puts it back after them, because the row already has the values that they gave it in the source
+ *     skip        in a copy, drops a row that a trigger inserts
+ *     refuse      in the source, rejects a direct UPDATE or DELETE, which would reach no other database
+ *
+ * All are idle unless the variables of `guard/settings.ts` say that a broadcast is being written. `events.ts` reads the log.
  */
 
 import { quoteNames, textLiteral } from '../../database/literals.ts'
@@ -27,7 +39,10 @@ interface Trigger {
 const writes = 'INSERT OR UPDATE OR DELETE'
 const isDirect = 'pg_trigger_depth() = 0'
 
-/** Triggers fire in the order of their names. So ours enclose the user's BEFORE triggers, and precede the cascades of "RI_…". */
+/**
+ * Triggers fire in the order of their names. `!` sorts before letters and `~` after them, so `save` and `restore` enclose the
+ * user's BEFORE triggers. The capital H puts the logging triggers before "RI_…", the triggers that run cascades.
+ */
 function triggersOf(set: ShardSet, { dialect }: Shard, table: string): Trigger[] {
   const name = `Holdfast_guard_log_${guardTag(set)}`
   const trigger = (role: string, time: string, each: Trigger['each'], when: string): Trigger => {
@@ -119,6 +134,7 @@ export function* planOnPostgres(
   for (const { name: table, relation, triggers, has_routines: hasRoutines } of rows) {
     const wanted = triggersOf(set, shard, String(table))
     const isLogging = ({ role }: Trigger): boolean => loggingRoles.includes(role)
+    // `tgenabled` is A after ENABLE ALWAYS, and O for an ordinary enabled trigger.
     const isPresent = (one: Trigger): boolean =>
       String(triggers).includes(`${one.name} ${isLogging(one) ? 'A' : 'O'}`)
     if (wanted.every(isPresent)) continue

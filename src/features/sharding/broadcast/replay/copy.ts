@@ -1,4 +1,16 @@
-/** Gives one copy the events of a version, in a transaction that can stay open until the source has committed. */
+/**
+ * Gives one copy the events of a version, in a transaction that can stay open until the source has committed.
+ *
+ * Each broadcast raises the version of the broadcast tables by one. It runs in one database, the source, whose triggers log its
+ * rows as events. Every other database has a copy of the tables, and takes a version in one transaction:
+ *
+ *   1. `takeVersion` raises the copy's version, if it has the previous one and the expected columns. This also locks its state.
+ *   2. `applyActions` writes the rows (`replay.ts`), and checks what the copy's triggers and cascades did to sharded rows.
+ *   3. `openCopy`, which runs both, rolls back unless the outcome is `applied`. Otherwise it commits: at once for a version that
+ *      the source has committed already, and with `isHeld` when the caller says so.
+ *
+ * A `Recorder` is what this process has cached of a database's catalog. Its fingerprint shows whether that is still true.
+ */
 
 import { UnavailableError } from '../../../../core/errors/errors.ts'
 import { textLiteral } from '../../database/literals.ts'
@@ -62,9 +74,10 @@ export function* takeVersion(target: Shard, { state, followsLog }: LoggedVersion
     const { changed } = yield update
     return changed > 0
   }
+  // Usually this one conditional UPDATE does it all. Only if it matches no row is the state read, to learn why.
   let isTaken = yield* tryUpdate()
   if (!isTaken) {
-    // This waits for the commit of the previous version.
+    // The previous version may still be uncommitted in this copy. The locking read waits for it, so the update is tried again.
     const { version = -1 } = (yield* readState(target, true)) ?? {}
     if (version >= state.version) return 'current'
     if (version < state.version - 1) return 'behind'
@@ -92,11 +105,13 @@ export function* applyActions(
     yield* replayActions(target, recorder, actions)
   } catch (error) {
     if (!(error instanceof CopyDiffers)) throw error
+    // An error with a cause is a statement that the copy has rejected, which does not prove that its rows differ.
     if (error.cause === undefined) reportDrift(set, target, error.table, state.source)
     return 'differs'
   }
   if (endRecording) yield* endRecording
   if (checkDeferred) yield* checkDeferred()
+  // The source has committed this version, so it is too late to refuse it.
   if (router === undefined) return 'applied'
   if (dialect === 'mysql' || set.guard === false)
     yield* requireKeptKeys(set, target, recorder.references, actions.flatMap(changesOf))
@@ -105,6 +120,7 @@ export function* applyActions(
   return 'applied'
 }
 
+/** The guard's variables for the copy. They make it record its own rows, unless the actions are plain: see `arePlain`. */
 function variablesOf(
   set: ShardSet,
   target: Shard,
@@ -149,6 +165,7 @@ export function sessionSql(
   return { enter: `SET ${assignments}`, leave: `${names.map(restore)}, ${clearGuardOnMysql}` }
 }
 
+/** The statements that begin and end a copy's transaction on a server. */
 function envelopeOf(set: ShardSet, target: Shard, actions: readonly Action[]) {
   if (target.dialect.name === 'postgres') {
     const begin = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '${idleSeconds}s';
@@ -266,6 +283,8 @@ export function openCopy(
   if (dialect.name === 'sqlite') return copyOnSqlite(set, target, work, options)
   const { begin, commit, rollback } = envelopeOf(set, target, work.actions)
   return new Promise((resolve, reject) => {
+    // The promise resolves early, in `awaitDecision`, if the copy is held. The connection stays lent until `transact` returns,
+    // and a later failure then shows only in the result of `end`.
     async function transact(tx: unknown): Promise<OpenCopy & { readonly isCommitted: boolean }> {
       await dialect.run(tx, { text: begin, values: [] })
       const outcome = await runSteps(dialect, tx, work.steps)

@@ -3,6 +3,17 @@
  *
  * It records its own rows too. They show whether it had the same old rows, and whether its triggers wrote the same to
  * broadcast tables. If a trigger there used the time or a random value, the rows are corrected.
+ *
+ * An action has the `rows` that the user wrote in the source, and their `effects` on broadcast tables there (`events.ts`). For
+ * example, the user updates a plan, and a trigger sets `stats.changed_at` to the current time:
+ *
+ *   1. `write` updates the plan in the copy, and returns what the copy has recorded. Its trigger has written a later time.
+ *   2. `requireSameOldRows` compares the plan's old image in both databases. If they differ, the replay fails with `CopyDiffers`,
+ *      and the caller falls back to a snapshot.
+ *   3. `reconcile` compares the net result of both, and updates the row of `stats` to the source's time. A correction can fire
+ *      triggers too, so this repeats until nothing differs, at most `correctionsMax` times.
+ *
+ * The copy logs its own events with version 0, and deletes them as it reads them.
  */
 
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
@@ -48,8 +59,9 @@ interface Replay {
   readonly recorder: Recorder
   /** The settings that the session has now. */
   header: Header | undefined
-  /** Of the copy's own events. */
+  /** Postgres: the id of the last of its own events that the copy has read. */
   lastId: string
+  /** SQLite: the checks of deferred foreign keys, which run after the last action. */
   readonly checks: (() => Steps<void>)[]
 }
 
@@ -69,7 +81,10 @@ export const mysqlRowSettings = ({ dialect }: Shard, header: Header | undefined)
   `foreign_key_checks = ${header?.isUnchecked ? 0 : 1}`,
 ]
 
-/** Whether the copy can skip its own recording, which would cost MySQL two round trips for each row. */
+/**
+ * Whether the actions write only tables of MySQL without triggers of the user. The copy can then skip its own recording, which
+ * would cost two round trips for each row. Its statements still compare the old rows, in their WHERE.
+ */
 export const arePlain = ({ plainTables }: Recorder, actions: readonly Action[]): boolean =>
   actions.every(
     ({ rows, effects }) =>
@@ -125,6 +140,7 @@ function* writeOnMysql(replay: Replay, rows: readonly Change[]): Steps<void> {
   }
 }
 
+/** Defers all foreign keys for the rest of the transaction, and schedules their check. */
 function* deferOnSqlite(replay: Replay): Steps<void> {
   const tables = [...replay.recorder.shapes.keys()]
   replay.checks.push(yield* watchDeferred(replay.shard, tables, { areAllDeferred: true }))
@@ -186,7 +202,13 @@ function requireSameOldRows(expected: readonly Change[], actual: readonly Change
   if (describe(expected) !== describe(actual)) throw new CopyDiffers(expected[0]?.table ?? '')
 }
 
-/** Returns the writes that make up for the difference between what the source and the copy have written. */
+/**
+ * Returns the writes that make up for the difference between what the source and the copy have written.
+ *
+ * Each change removes one image and adds another, so intermediate states cancel out. If the source has changed a row from A to
+ * B and the copy from A to C, the balances are A: 0, B: +1 and C: -1. B and C have one primary key, so they become an update
+ * from C to B. An image without such a partner becomes an insert or a deletion.
+ */
 function findCorrections(
   replay: Replay,
   expected: readonly Change[],
@@ -223,7 +245,11 @@ function* setMode({ shard }: Replay, mode: LogMode): Steps<unknown> {
   return yield* query(`SELECT ${guardSetting(shard.dialect, 'log', mode)}`)
 }
 
-/** The triggers of these rows have fired already. SQLite can do without them, and elsewhere the guard stops a second effect. */
+/**
+ * Writes corrections, and returns what the copy has recorded for them. The user's triggers have already fired for these rows,
+ * and must not change sharded rows twice. On SQLite they are dropped for this write and created again. Elsewhere they fire, but
+ * in the mode `repair` the guard refuses their writes to sharded tables.
+ */
 function* correct(replay: Replay, rows: Change[]): Steps<Action[]> {
   const { dialect } = replay.shard
   const action = { rows, replaced: [] }
@@ -236,7 +262,8 @@ function* correct(replay: Replay, rows: Change[]): Steps<Action[]> {
     for (const { sql } of triggers) yield* query(String(sql))
     return written
   }
-  // A copy on Postgres skips the rows that triggers insert, so theirs have not.
+  // A copy on Postgres skips the rows that triggers insert. So the triggers of those rows have not fired yet, and may do so
+  // now.
   if (dialect.name === 'postgres' && rows.every(({ verb }) => verb === 'INSERT'))
     return yield* write(replay, action)
   yield* setMode(replay, 'repair')
@@ -278,7 +305,8 @@ function* replayRecorded(replay: Replay, actions: readonly Action[]): Steps<void
     const rowsOf = ({ rows, replaced }: Action): Change[] => [...rows, ...replaced]
     requireSameOldRows(rowsOf(action), direct.flatMap(rowsOf))
     const expected = [action]
-    // On SQLite, the effects of AFTER triggers look like actions. The copy has just done these.
+    // On SQLite, the effects of AFTER triggers are logged as actions of their own. The copy has just produced its own, so the
+    // matching actions of the source are only compared with them, and not written again.
     for (const effect of own.slice(direct.length)) {
       const next = actions[at + expected.length]
       if (next === undefined) break

@@ -1,6 +1,12 @@
 /**
  * Follows stored code through the functions that it calls, the views that it reads, and the triggers of the other tables that it
  * writes, and lists everything that it reaches.
+ *
+ * For example, a trigger on `orders` calls `audit()`, which inserts into `history` from the view `totals`. The trigger's
+ * `Reach` has `history`, the tables behind `totals`, and all that the triggers of `history` reach.
+ *
+ * A table is "placed" if it is sharded or broadcast. The walk stops at such a table, because its code is checked as a start of
+ * its own. An object is "visible" if its name finds it without a schema.
  */
 
 import type { Definition } from '../../definition.ts'
@@ -95,17 +101,24 @@ export function schemaGraph(objects: SchemaObjects, definition: Definition): Sch
     const found: Reach = { tables: [], sequences: [], bodies: new Map(), unknown: [] }
     const startsHidden = !resolve([start.schema, start.table ?? '']).relation?.isVisible
 
-    /** @param outer the use of the view whose definition this is. Its conditions apply to the view's tables. */
+    /**
+     * Adds what one piece of code uses. A routine or trigger is visited once. A view is visited for each use, because its
+     * tables count as used by the outer statement, under that statement's conditions.
+     * @param outer the use of the view whose definition this is.
+     * @param views the code on the path to this view, which ends a cycle.
+     */
     function visit(code: Code, outer?: TableUse, views: readonly Code[] = []): void {
       if (outer ? views.includes(code) : found.bodies.has(code)) return
       const body = bodies.get(code) ?? readBody(code.language ? '' : (code.body ?? ''), dialect)
       bodies.set(code, body)
       found.bodies.set(code, body)
-      // The application that uses a table outside our search path has its own.
+      // An application that uses a table outside our search path has another search path, presumably with that table's schema.
       const searchPath = code.searchPath ?? (startsHidden ? [start.schema] : [])
+      // Common table expressions, temporary tables and transition tables hide real tables of the same name.
       const isLocal = (path: Path): boolean =>
         path.length === 1 &&
         [...body.locals, ...(start.locals ?? [])].some((name) => name && fold(name) === path[0])
+      // The dependencies that Postgres has recorded count as reads without conditions.
       const recorded = (code.reads ?? []).map((path): CodeStatement => {
         return { sources: [{ path, alias: '', action: 'read', rows: [] }], equalities: [] }
       })
@@ -127,6 +140,10 @@ export function schemaGraph(objects: SchemaObjects, definition: Definition): Sch
       }
     }
 
+    /**
+     * Records the use. Follows a view into its definition, and a write to a table that is not placed into the code of that
+     * table.
+     */
     function addUse(use: TableUse, views: readonly Code[]): void {
       const { relation, source } = use
       if (relation?.kind === 'sequence') found.sequences.push(use)

@@ -3,6 +3,17 @@
  *
  * They usually do so at the commit, on connections of their own. A transaction that also uses sharded tables must see its changes
  * there. It shares the broadcast: its own parts repeat the events, and in an atomic pool they all commit in two phases.
+ *
+ * A part (`LocalTransaction`) is the transaction's connection to one database. `progress.broadcast` has these states:
+ *
+ *     absent                     no broadcast table has been written
+ *     without `shared`           only the source has the changes; if the transaction uses nothing else, it ends by `propose`
+ *     `shared` and `isShared`    every part has the new version, and has repeated all events so far
+ *     `shared` alone             the source has run another statement, so the events after `shared.lastId` are still to be repeated
+ *
+ * Each write to a broadcast table clears `isShared`, and `share` sets it. The guard's variables on a connection allow either a
+ * broadcast or shard keys, never both. So they are switched for each broadcast statement, and `restoreGuard` switches them
+ * back.
  */
 
 import { ConfigurationError, StoreBusyError } from '../../../../core/errors/errors.ts'
@@ -60,7 +71,8 @@ async function begin(transaction: PoolTransaction, router: Router): Promise<Pool
     const source = known ?? (await prepareBroadcast(set))
     const isNew = !transaction.locals.has(source)
     const local = await transaction.localOf(source)
-    // The broadcast that it waits for may wait for its rows in another database.
+    // This waits for the lock of an earlier broadcast, which may be waiting for this transaction's rows in another database. No
+    // database would see that deadlock, so the wait is limited.
     if (transaction.progress.writers.size > 0) await local.limitLockWaits()
     local.hasGuard ||= set.guard !== false
     const open = await run(local, beginAtSource(router, source, known === undefined))
@@ -74,7 +86,7 @@ async function begin(transaction: PoolTransaction, router: Router): Promise<Pool
   throw unstableSourceError(set)
 }
 
-/** Whether it has written or locked anything else. */
+/** Whether the transaction has fenced a shard key, or written in another database than the source. */
 const isMixed = ({ progress }: PoolTransaction): boolean =>
   progress.keys.size > 0 || progress.writers.size > 1
 
@@ -88,6 +100,7 @@ export async function sendBroadcast(
   transaction.progress.broadcast = broadcast
   const { local, open } = broadcast
   const settings = sourceSettings(open)
+  // Sharing has switched the guard of the source back to the shard keys.
   if (earlier && transaction.hasSharedBroadcast && settings.length > 0)
     await local.defer(`SELECT ${settings}`)
   open.statements.push(request.text)
@@ -126,6 +139,10 @@ function notAppliedError(local: LocalTransaction, outcome: Outcome): Error {
       )
 }
 
+/**
+ * Repeats the source's new events in the transaction's part in each other database. The first call also raises their versions.
+ * @param isFinal nothing will be written afterwards, so deferred constraints and triggers run now.
+ */
 async function share(transaction: PoolTransaction, isFinal: boolean): Promise<void> {
   const { set, engine, isAtomic } = transaction.context
   const broadcast = transaction.progress.broadcast as PoolBroadcast
@@ -136,6 +153,7 @@ async function share(transaction: PoolTransaction, isFinal: boolean): Promise<vo
   if (recorded === undefined && others.length > 0) throw notAppliedError(local, 'stale')
   const { events = [], actions = [] } = recorded ?? {}
   const cascades = shared?.hasCascaded === true || hasCascaded(open, actions)
+  // More events may follow. Only the source keeps them, and `endBroadcast` stores their number there.
   const log = { count: 0, shapes: recorder.shapesDigest }
   const state = withCascades({ ...open.state, log }, open.previous, cascades)
   const version = { state, actions, router }
@@ -144,6 +162,7 @@ async function share(transaction: PoolTransaction, isFinal: boolean): Promise<vo
     const copy = await transaction.localOf(getShard(set, name))
     if (isAtomic) await transaction.addWriter(copy)
     let outcome = shared ? 'applied' : await run(copy, takeVersion(copy.shard, version))
+    // The first call wrote the state of this copy, when nothing had cascaded yet.
     if (shared && cascades !== shared.hasCascaded)
       await run(copy, statements(writeState(copy.shard, state, { log })))
     if (outcome === 'applied' && actions.length > 0) {
