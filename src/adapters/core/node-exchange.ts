@@ -33,7 +33,12 @@ export interface WrappedResponse {
 
 export type NodeResponse = ServerResponse | WrappedResponse
 
-/** Resolves with whether the handler should run. If not, the step has responded. */
+/**
+ * Resolves with whether the handler should run. If not, the step has responded.
+ *
+ * A step may outlast the handler, which it awaits in `proceed` or `capture`. So this promise resolves as soon as the step calls
+ * one of those. The end of the step settles it only if the step has called neither.
+ */
 export function runNodeStep<Request extends NodeRequest>(
   step: Step<Request>,
   request: Request,
@@ -79,6 +84,7 @@ export function sendReply(response: NodeResponse, { status, headers, body }: Rep
   }
 }
 
+/** @param next lets the framework go on to the next middleware or the handler. */
 function createNodeExchange<Request extends NodeRequest>(
   request: Request,
   response: NodeResponse,
@@ -104,12 +110,14 @@ function createNodeExchange<Request extends NodeRequest>(
       else response.setHeader(name, value)
     },
     setCookie: (line) => setNodeCookie(raw, line),
+    // `close` also follows a complete response, which is no disconnect.
     onDisconnect: (listener) => void waitForClose(raw).then(() => raw.writableEnded || listener()),
     proceed() {
       next()
       return waitForClose(raw)
     },
     capture() {
+      // A deep copy, because a header with several values is an array that the handler could change in place.
       held = bufferResponse(raw, structuredClone(headers()))
       next()
       return held.reply
@@ -123,7 +131,7 @@ function createNodeExchange<Request extends NodeRequest>(
   }
 }
 
-/** One listener for all steps: Node warns at ten. */
+/** The steps of a request share one `close` listener, because Node warns about more than ten on one response. */
 const closings = new WeakMap<ServerResponse, Promise<void>>()
 
 export function waitForClose(response: ServerResponse): Promise<void> {

@@ -1,6 +1,18 @@
 /**
- * Problem documents for what handlers throw. The outcome of an error is that of one call, and the handler may have written
- * something before it: only its own refusal, a rejected request or an error of our own middleware says that nothing happened.
+ * Turns what a handler throws into a problem document (RFC 9457). That takes two decisions.
+ *
+ * 1. Whose fault is it? `callProblem` chooses the status, and blames the client only if the error is about the request.
+ * 2. Did the request take effect? An error's outcome describes the one call that threw, and the handler may have written
+ *    something before that call. So `errorReply` reports `unknown`, unless the error covers the whole request: the handler's
+ *    own refusal, a rejection of the request (`rejected-request.ts`), or an error of our middleware before the handler began.
+ *
+ * Examples, for a POST:
+ *
+ *   the handler throws `refuse('sold out')`                   409, not-applied
+ *   a call in the handler throws `unavailable`                504, unknown
+ *   our middleware throws `unavailable`                       503, not-applied
+ *   the handler passes an invalid option to a call            500, unknown
+ *   the handler passes the body on, and a schema rejects it   400, unknown
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -23,6 +35,7 @@ interface FailedRequest {
 export function errorReply(error: unknown, state: ExchangeState, request: FailedRequest): Reply {
   const { method = '' } = request
   const { signal } = state
+  // The request's own signal has interrupted a call, and the error of that call has the abort reason as its cause.
   if (signal?.aborted && readField(error, 'cause') === signal.reason) {
     return jsonReply(problem(504, 'deadline-exceeded', 'unknown'))
   }
@@ -30,12 +43,15 @@ export function errorReply(error: unknown, state: ExchangeState, request: Failed
   if (status !== undefined && !isHoldfastError(error)) return jsonReply(httpProblem(error, status))
   const inner = callProblem(error, state, request)
   const isVerdict = isOwnRefusal(error) || rejectionStatusOf(error) !== undefined
+  // On a retry with the same idempotency key, a verdict says nothing about the earlier attempt, which may have taken effect.
   const coversRequest = isVerdict ? state.isRetry !== true : error === state.middlewareError
   const result = coversRequest ? inner : withUnknownOutcome(inner, method)
   const { code, outcome, detail } = result.body
+  // A Holdfast error to which the application has added a `status` keeps that status.
   return jsonReply(status === undefined ? result : problem(status, code, outcome, detail))
 }
 
+/** The problem for the call that threw, with the outcome of that call. */
 function callProblem(
   error: unknown,
   { middlewareError }: ExchangeState,
@@ -46,6 +62,7 @@ function callProblem(
   if (code.startsWith('session-')) return problem(401, code, outcome, message)
   const rejection = rejectionStatusOf(error)
   if (rejection !== undefined) return problem(rejection, code, outcome, message)
+  // A value that is too deep or too large is the client's fault only if the request itself contains such a value.
   if (isNestingError(error) && isTooDeep(body)) return problemOf(error)
   if (isOversizedInput(error, body, url)) return problem(400, code, outcome, message)
   // The handler chose the arguments of its own calls. Only an error that it constructs is a verdict on the request.
@@ -55,7 +72,10 @@ function callProblem(
   return isBug || isOwnValue ? problem(500, code, outcome) : problemOf(error)
 }
 
-/** The handler has validated a value with `parseWith`, or has passed the body on unchanged. */
+/**
+ * Whether a schema mismatch is the client's fault. It is if the application asked for the validation itself, constructed the
+ * error, or passed the body on unchanged. A mismatch of any other value is a bug in the handler.
+ */
 function isAboutRequest(error: object, body: unknown): boolean {
   const mismatch = mismatchOf(error)
   if (mismatch === undefined) return isApplicationError(error)
@@ -70,11 +90,13 @@ function httpProblem(error: unknown, status: number): Problem {
   return problem(status, 'http-error', 'unknown', detail)
 }
 
+/** Restates the problem of one call for the whole request, which may have had other effects. */
 function withUnknownOutcome(inner: Problem, method: string): Problem {
   const { status, body } = inner
   const invitesRetry = status === 429 || status === 503
-  // Clients and proxies send a request again after these two.
+  // Clients and proxies resend a request after 429 and 503, which could repeat the effects of an unsafe method.
   if (invitesRetry && !safeMethods.has(method)) return problem(504, body.code, 'unknown')
+  // The detail of these statuses is the standard sentence for the old outcome, such as "It is safe to send it again".
   const detail = invitesRetry || status >= 500 ? undefined : body.detail
   return { ...inner, body: problem(status, body.code, 'unknown', detail).body }
 }

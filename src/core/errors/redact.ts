@@ -3,11 +3,20 @@
  *
  * It recognises a secret by its form or by the name in front of it. A bare secret in free text cannot be recognised, so
  * code must not put one there. Every pattern runs in linear time.
+ *
+ * `redact` applies the patterns below one after another. Most have the name or prefix in their first group, which is kept, and
+ * the secret after it, which becomes `***`. Two rules hold for any change:
+ *
+ * - Every text that a pattern matches must also match `suspicious`, or the pattern is skipped.
+ * - The order matters. `schemeHeader` turns `Authorization: NTLM abc` into `Authorization: NTLM ***` before `unquoted` sees it,
+ *   which would otherwise hide the scheme and leave `abc`.
+ *
+ * Where a secret and ordinary text look alike, `hideUrlPassword` and `hideUnquotedValue` guess, and list their cases.
  */
 
 const hidden = '***'
 
-/** A person may choose an ordinary word for one of these. */
+/** The names of secrets that a person chooses, whose value may therefore be an ordinary word. */
 const passwordWords =
   'pass(?:word|wd|phrase|code)(?:[-_]?(?:hash|confirmation))?|pwd|(?<![a-z])pass|(?:db|smtp|mail|user|admin|root|pg)pass'
 const chineseWords = '密[码碼钥鑰]|[秘私][钥鑰]|口令|令牌'
@@ -36,7 +45,10 @@ const quoted = new RegExp(
 )
 /** `"password": 123456`. */
 const numeric = new RegExp(String.raw`((?:${secretWords})\\?" ?: ?)(\d{4,})(?= ?[,}\n])`, 'gi')
-/** `password: …` and `--password …`, which also occur in sentences. */
+/**
+ * `password: …` and `--password …`, which also occur in sentences. The groups are the name, the separator, the value, and the
+ * word after the value with its leading space. That word is in a lookahead, so it can still start the next match.
+ */
 const unquoted = new RegExp(
   String.raw`(${secretWords})(:[ \t]{1,8}|[ \t]{1,8}[:=][ \t]{1,8}|(?<=--[\w-]{1,40}) (?!-)|(?<=(?<![\w:/.-])(?:password|passwd|(?:x-)?api[-_]?key)):)([^\s,;"'\\{}[\]()<](?:[^\s,;"}]|[,;](?=\w)){0,1024})(?=( [^\s=]{1,40}(?!\S))?)`,
   'gi',
@@ -104,7 +116,15 @@ export function isSecretName(name: string): boolean {
   return secretName.test(name) || /[a-z]Pass$/.test(name)
 }
 
-/** In `http://shop:8080/users/ann@example.com` the digits are a port. The URL of an engine has no such path. */
+/**
+ * Tells a password from a port that is followed by a later `@`. `password` is the text between the colon and that `@`. It is
+ * taken for a port only if it starts with 1 to 5 digits, and what follows them decides:
+ *
+ *   http://shop:8080/users/ann@example.com         kept: a path or query, in a web URL
+ *   redis://app:19/letmein@cache                   hidden: the URL of an engine has no `@` in its path
+ *   postgres://db:5432/shop?user=ann@example.com   kept: a query parameter, in any URL
+ *   redis://a:6379,redis://b:letmein@c             punctuation ends the first URL, and only `b:letmein` is hidden
+ */
 function hideUrlPassword(all: string, scheme = '', user: string, password: string): string {
   const isWeb = /^(?:https?|wss?|webpack|file|)$/i.test(scheme)
   const afterDigits = /^\d{1,5}([/?#',;)])/.exec(password)?.[1] ?? ''
@@ -126,13 +146,27 @@ function hideQuotedValue(all: string, name: string, value: string): string {
   return isFencingToken(name, value) ? all : `${name}${quote}${hidden}${quote}`
 }
 
+/** A word as it occurs in a sentence, the name of an error class, or a code such as `ENOENT`. */
 const plainWord = /^[A-Z]?[a-z'’-]{1,20}[.:!?)]?$|^[A-Za-z]*Error:?$|^E[A-Z]{3,12}[:,]?$/
+/** These describe a secret, and are never taken for one. */
 const stateWord =
   /^(?:required|missing|invalid|incorrect|wrong|expired|empty|undefined|null|none|true|false|yes|no|not|mismatch|unknown|ok|done|failed|string)\W?$/i
 const numberOrForeignWord = /^(?:\d{1,3}\W?$|[^\x21-\x7e])/
 const authorizationScheme = /^authorization$/i
 
-/** `password: hunter2` is a secret. `password: must have a digit` and `invalid token: expired` are sentences. */
+/**
+ * Tells a secret from a sentence that happens to follow its name. The value is hidden unless a rule keeps it:
+ *
+ *   password: hunter2                 hidden: not a plain word
+ *   password: letmein                 hidden: a plain word, but no other word follows
+ *   password: letmein for user ann    hidden: `for`, `at`, `on`, `from`, `and` or another name ends a lower-case value
+ *   password: must have a digit       kept: a plain word that any other word follows
+ *   token: revoked                    kept: ends in -ed or -ing, and the name is not one of `passwordWords`
+ *   password: required                kept: a `stateWord`
+ *   password: 8 characters at least   kept: up to three digits, or a first character outside ASCII
+ *
+ * So a password that is a plain word stays visible in the middle of a sentence.
+ */
 function hideUnquotedValue(
   all: string,
   name: string,

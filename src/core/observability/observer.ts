@@ -160,7 +160,14 @@ function withdrawBoth(first: (() => void) | undefined, second: () => void): () =
   }
 }
 
-/** Spans are on the path of every call, so an observer without `span` adds no wrapper. */
+/**
+ * Nests the spans of two observers: that of `first` is the outer one, that of `next` the inner one, and the work gets a span
+ * that writes to both. Spans are on the path of every call, so an observer without `span` adds no wrapper.
+ *
+ * `before` is the span of the observers that precede `first` in the chain. Each observer is given the outermost span that has a
+ * `traceparent`, so that it can adopt those ids. With OpenTelemetry and the trace recorder, for example, `tellAll` sorts the
+ * recorder last, and it records its spans under the ids of OpenTelemetry.
+ */
 function chainSpans(first: Partial<Observer>, next: Observer): Observer['span'] {
   if (first.span === undefined) return next.span
   const span: Observer['span'] = first.span.bind(first)
@@ -175,6 +182,7 @@ function chainSpans(first: Partial<Observer>, next: Observer): Observer['span'] 
   }
 }
 
+/** Writes to both spans, and propagates the trace context of the outer one if that has any. */
 function combineSpans(outer: Span, inner: Span): Span {
   if (inner === noSpan) return outer
   const { traceparent, tracestate } = outer.traceparent === undefined ? inner : outer

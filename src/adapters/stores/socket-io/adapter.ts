@@ -1,5 +1,14 @@
 /**
  * A Socket.IO adapter. Socket.IO's own base class implements the protocol between servers; this supplies the transport.
+ *
+ * There is one adapter for each namespace of each server, and the base class calls every other adapter a "server". All adapters
+ * of one name in a node share a `Channel`. Two classes extend the base class:
+ *
+ * - `DiscoveringAdapter` makes calls that need an answer from every server wait for discovery (`channel-peers.ts`). The base
+ *   class knows only the servers that it has recently heard from, so right after a start or an outage `fetchSockets()` would
+ *   return the local sockets alone, and report no error.
+ * - `HoldfastAdapter` connects it to the channel, applies operations locally without waiting for the engine, and closes in
+ *   order: fetches in flight finish, the other servers are told, and then it unsubscribes.
  */
 import type { Adapter, BroadcastOptions, ClusterMessage, ClusterResponse } from 'socket.io-adapter'
 import { ConfigurationError, UnavailableError } from '../../../core/errors/errors.ts'
@@ -37,7 +46,7 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
     readonly #unsubscribe: () => void
     readonly #fetches = new Set<Promise<unknown>>()
     #closing: Promise<void> | undefined
-    /** Serves all concurrent fetches after `close`. */
+    /** A closing adapter gets no more responses, so fetches after `close` share this second one. The last to end closes it. */
     #temporary: HoldfastAdapter | undefined
 
     constructor(namespace: Namespace) {
@@ -46,7 +55,7 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
         receive: (message) => this.onMessage(message),
         close: () => this.close(),
       })
-      // Older releases of Socket.IO never call it.
+      // `init` greets the other servers. Older releases of Socket.IO never call it.
       this.init()
     }
     override close(): Promise<void> {
@@ -56,7 +65,7 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
       })
       return this.#closing
     }
-    /** Listeners of `disconnect` call it while their namespace or server closes, or afterwards. */
+    /** It must work after `close` too, because listeners of `disconnect` call it while their namespace or server closes. */
     override fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
       if (this.#closing && !channel.stopping.aborted && !options.flags?.local) {
         this.#temporary ??= new HoldfastAdapter(this.nsp)
@@ -72,7 +81,8 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
       return fetching.finally(() => this.#fetches.delete(fetching))
     }
     protected async doPublish(message: ClusterMessage | ClusterResponse): Promise<string> {
-      // The other servers would take a message with this id as a sign of life, and wait for its responses again.
+      // A closed adapter sends without its id. The other servers would take the id as a sign of life, and wait for its
+      // responses again.
       channel.publish(this.isClosed ? { ...message, uid: '' } : message)
       return ''
     }
@@ -108,8 +118,12 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
 }
 
 /**
- * A broadcast that waits for acknowledgements. Socket.IO only counts the servers that respond, so the response of one that has
- * just started would stand in for another's, and one that has just stopped would cause a timeout.
+ * A broadcast that waits for acknowledgements. Socket.IO only counts the servers that respond, and does not check which they
+ * are.
+ *
+ * Suppose that A broadcasts and expects a response from B. If C has just started and responds first, Socket.IO takes that for
+ * B's response and finishes early, so `onResponse` drops it. If B stops before it responds, the broadcast would time out, so
+ * `onMessage` responds in B's name that it has no clients.
  */
 interface PendingBroadcast {
   /** The servers that `serverCount` has counted. Absent during discovery. */
@@ -118,7 +132,7 @@ interface PendingBroadcast {
 }
 
 const discoveryTimeoutMs = 10_000
-/** A process that has crashed must not hold up the namespaces that it did not serve. */
+/** The longest that a fetch waits to hear of new servers. A crashed process must not delay namespaces that it did not serve. */
 const catchUpMsMax = 1_000
 
 /** A base class whose calls to all servers first wait until it knows them. */
@@ -132,8 +146,12 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
   abstract class DiscoveringAdapter extends ClusterAdapterWithHeartbeat {
     isClosed = false
     readonly #broadcasts = new Map<string, PendingBroadcast>()
+    /** Returns `undefined` if the other servers are known. Otherwise it starts or joins discovery, and returns its promise. */
     readonly #discover = channel.discovery(() => this.isClosed || this.init())
-    /** Later calls of `serverSideEmit` wait for it, so that they keep their order. */
+    /**
+     * The latest `serverSideEmit` that is held back. Later ones wait for it even if they need no discovery, to keep their
+     * order.
+     */
     #lastWaitingEmit: Promise<unknown> | undefined
 
     override close(): void {
@@ -170,7 +188,8 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
         return LocalAdapter.prototype.fetchSockets.call(this, options)
       const error = this.#discover() && (await this.#discoveryError(options.flags?.timeout))
       if (error) throw error
-      // Another server may have opened this namespace just now, with its greeting still on the way.
+      // Another server may have opened this namespace just now, with its greeting still on the way. So the fetch runs alongside
+      // a catch-up with the channel, and is repeated once if that reveals a server that was not asked.
       const asked = this.#servers()
       const catchUpMs = Math.min(catchUpMsMax, options.flags?.timeout || catchUpMsMax)
       const [sockets] = await Promise.all([
@@ -193,6 +212,7 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
       return super.serverSideEmit(packet)
     }
 
+    /** Keeps a `PendingBroadcast` until the broadcast's timeout, which is also when the base class forgets the request. */
     async #track(requestId: string, timeoutMs = 0): Promise<void> {
       const broadcast: PendingBroadcast = { responded: new Set() }
       this.#broadcasts.set(requestId, broadcast)
@@ -209,6 +229,7 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
       return servers instanceof Map ? new Set(servers.keys()) : undefined
     }
 
+    /** Waits for discovery. @returns an error if it is still unfinished after `timeoutMs`. */
     async #discoveryError(timeoutMs = discoveryTimeoutMs): Promise<Error | undefined> {
       await settledWithin(node.runtime.timers, timeoutMs, this.serverCount())
       return (

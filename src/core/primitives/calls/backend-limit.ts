@@ -12,6 +12,31 @@
  *    with each call, as a congestion window does: it grows while answers meet a target latency, and falls otherwise.
  *
  * A limit that is no longer reached is lifted.
+ *
+ * Each key of a `FairQueue` has its own instance. The comments use these terms:
+ *
+ *   other queue   the one inside the backend, which shows only in the latency
+ *   base          the latency without queueing: the lowest moving average so far
+ *   budget        how long a caller waits in all: until its deadline, or `patienceMs` if that is shorter
+ *   target        the latency that the limit aims at: the base, and a quarter of what the budget leaves above it
+ *   fast          an answer within twice the base plus `noiseMs`, and within the target
+ *   miss          a call that was abandoned under a limit, after it had run for longer than the target
+ *   overtaken     a call that a later one has passed with an answer within the target (any answer, while unconfirmed)
+ *   capacity      calls per millisecond, as `LatencyTrend` estimates it from slow answers
+ *
+ * Example: a pool of 10 connections answers in 20 ms, so its capacity is 0.5, and callers wait 1_000 ms. Answers up to 60 ms
+ * are fast, and the target is 265 ms. By Little's law, 0.5 * 265 = 132 running calls meet the target. If a flood brings more
+ * than 750 calls (`excessMin` budgets of work) while the latency is still low, the limit is cut to those 132.
+ *
+ * The phase is not stored. It is unlimited while `#limit` is infinite, and confirmed while `#misses` is at least `missesMin`.
+ *
+ *   unlimited to unconfirmed   `#onSlow`: a streak of slow calls, with far more running than usual
+ *   unconfirmed to confirmed   `onAbandoned`: enough misses, with no answer to a later call in between
+ *   either to confirmed        `#cutToCapacity`: a flood predicts timeouts
+ *   confirmed to unconfirmed   `#onStartedBeforeCut`: the estimate was too low; `#onLate`: a lower limit has not helped
+ *   any to unlimited           `#lift`: the limit is unused, or calls have paused
+ *
+ * `isTentative` is independent of confirmation. It only tells the queue whether a call has been lost under this limit.
  */
 import { LatencyTrend, SlowStreak, UsualLoad } from './backend-statistics.ts'
 
@@ -54,7 +79,7 @@ const proofCalls = 16
 const warmUpAnswers = 4
 
 export class BackendLimit {
-  /** It can be fractional. */
+  /** The most calls that may run. It moves in fractions of a slot. */
   #limit = Number.POSITIVE_INFINITY
   /** The time after which callers leave, if they do so before their deadlines. HTTP clients do not send theirs. */
   patienceMs: number = Number.POSITIVE_INFINITY
@@ -69,9 +94,9 @@ export class BackendLimit {
   readonly #usual = new UsualLoad()
   readonly #slow = new SlowStreak()
   readonly #trend = new LatencyTrend()
-  /** When the limit was set from the capacity. Calls from before say nothing about it. */
+  /** When `#cutToCapacity` last ran. The slow answers of calls that started earlier do not lower the new limit. */
   #cutAtMs = Number.NEGATIVE_INFINITY
-  /** How many calls have run at the limit and met the target. */
+  /** A concurrency that is believed to meet the target. A limit that has fallen far below it jumps back: see `#onTimely`. */
   #provenRunning = 0
   #lastStartMs = 0
   /** When the limit was last reached. */
@@ -80,9 +105,9 @@ export class BackendLimit {
   #missedAtMs = Number.NEGATIVE_INFINITY
   /** The latest start among the calls that were answered within the target. */
   #timelyStartMs = Number.NEGATIVE_INFINITY
-  /** Timeouts that no later call has passed, since the limit was set or has proved useless. */
+  /** The misses that count towards confirmation. `#cutToCapacity` confirms the limit by setting this to `missesMin`. */
   #misses = 0
-  /** The limit is falling, because no answer has met the target since this began. */
+  /** Set while `#onLate` lowers the limit. The next answer that meets the target ends it. */
   #descent: Descent | undefined
 
   /** A limit that rests on a forecast may delay calls, but is no reason to refuse them: the backend may yet speed up. */
@@ -144,7 +169,7 @@ export class BackendLimit {
       return
     }
     this.onLeft(call, nowMs)
-    // It has started too late, which says nothing of the other queue.
+    // The call had spent most of its budget in our queue, so its timeout says nothing about the other queue.
     if (nowMs - call.sinceMs <= this.#targetMs(call)) return
     this.#neededAtMs = nowMs
     this.#missedAtMs = nowMs
@@ -153,7 +178,7 @@ export class BackendLimit {
     this.#limit = Math.max(limitMin, Math.min(this.#limit, running) - 1)
   }
 
-  /** A caller has given up. */
+  /** A caller has given up on a waiting or running call. Its age then is a sample for `patienceMs`. */
   onLeft({ arrivedMs, deadlineMs }: TimedCall, nowMs: number): void {
     const ageMs = nowMs - arrivedMs
     if (this.#isUnlimited) return
@@ -195,7 +220,10 @@ export class BackendLimit {
     return this.#usual.hasThroughputAbove(headroom * this.#trend.capacity)
   }
 
-  /** It may be wrong, so it acts only while the calls that it holds back have time to spare. */
+  /**
+   * Whether a flood has brought more calls than the backend can answer in time. The forecast may be wrong, so it counts only
+   * while the latency is at most half the budget: the calls that a cut holds back then have time to spare.
+   */
   #predictsTimeouts(call: TimedCall, demand: number): boolean {
     if (!this.#trend.showsFlood || this.#hasThroughputFallen) return false
     const budgetMs = this.#budgetMs(call)
@@ -205,7 +233,9 @@ export class BackendLimit {
     return backlogMs > Math.max(excessMin * budgetMs, 4 * this.#lastLatencyMs)
   }
 
-  /** By Little's law, so many calls meet the target. */
+  /**
+   * Lowers the limit to capacity times target, which by Little's law is the concurrency that meets the target, and confirms it.
+   */
   #cutToCapacity(call: TimedCall, nowMs: number): void {
     this.#provenRunning = Math.max(limitMin, this.#trend.capacity * this.#targetMs(call))
     this.#limit = Math.min(this.#limit, this.#provenRunning)
@@ -249,10 +279,12 @@ export class BackendLimit {
     this.#neededAtMs = nowMs
   }
 
+  /** Moves a finite limit after an answer. A late answer lowers it only if the limit was reached and can be the cause. */
   #adjustLimit(call: TimedCall, load: Load, targetMs: number, nowMs: number): void {
     const { running } = load
     const tookMs = nowMs - call.sinceMs
     const ageMs = nowMs - call.arrivedMs
+    // This caller has waited longer than the estimate, so the estimate rises.
     if (ageMs > this.patienceMs) this.patienceMs += (ageMs - this.patienceMs) / 8
     const isReached = running + 1 > this.#limit
     if (isReached) this.#neededAtMs = nowMs
@@ -287,7 +319,10 @@ export class BackendLimit {
     return this.#timelyStartMs > sinceMs
   }
 
-  /** If a much later call has passed it, its slot has kept others waiting for nothing. */
+  /**
+   * The call was slow by itself and has held a slot meanwhile. If a call that started in the second half of its run has been
+   * answered in time, the backend has room, and the limit grows by one slot.
+   */
   #onOvertaken({ sinceMs }: TimedCall, running: number, nowMs: number): void {
     if (this.#timelyStartMs > (sinceMs + nowMs) / 2) this.#grow(running, 1)
   }
@@ -306,7 +341,8 @@ export class BackendLimit {
     this.#timelyStartMs = Math.max(this.#timelyStartMs, call.sinceMs)
     this.#descent = undefined
     if (this.#limit < this.#provenRunning / 2) {
-      // It need not climb all the way back after an outage. If the capacity has fallen, each try is smaller.
+      // After an outage the limit jumps to half of the proven concurrency instead of climbing slot by slot. That value is
+      // halved too, so if the capacity has really fallen, each jump is smaller than the last.
       this.#provenRunning /= 2
       this.#limit = this.#provenRunning
     } else if (running + 1 > this.#limit) {
@@ -321,7 +357,15 @@ export class BackendLimit {
     if (headroom * running + 1 > this.#limit) this.#limit += slots
   }
 
-  /** Lowers the limit. If half of it brings no faster answers, they are slow for another reason, and it is restored. */
+  /**
+   * Handles an answer that missed the target while the limit was reached. Each one lowers the limit by a quarter of a slot, and
+   * advances a `Descent`, which tests whether that helps:
+   *
+   * 1. Until the limit has halved, record the highest mean latency.
+   * 2. Then average the latency of calls that started after the halving.
+   * 3. If that is over 20% lower, start the next descent from here. Otherwise the backend is slow at any concurrency: take its
+   *    latency as the new base, and restore the limit as an unconfirmed one.
+   */
   #onLate(call: TimedCall, nowMs: number): void {
     this.#descent ??= descentFrom(this.#limit, 0)
     const descent = this.#descent
@@ -331,7 +375,8 @@ export class BackendLimit {
       if (this.#limit <= Math.max(limitMin, descent.fromLimit / 2)) descent.halvedAtMs = nowMs
       return
     }
-    // Abandoned calls may still be in the other queue.
+    // A call that started before the last miss may have queued behind abandoned calls, so it is no fair sample. At `limitMin`
+    // every sample counts.
     const isClean = this.#limit === limitMin || call.sinceMs > this.#missedAtMs
     if (call.sinceMs < descent.halvedAtMs || !isClean) return
     descent.answers += 1
@@ -366,7 +411,7 @@ interface Descent {
   readonly fromLimit: number
   slowestMs: number
   halvedAtMs: number | undefined
-  /** Of the calls that have started since then. */
+  /** The number and the mean latency of the answers to calls that started after `halvedAtMs`. */
   answers: number
   meanMs: number
 }

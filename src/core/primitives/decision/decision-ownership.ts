@@ -2,6 +2,19 @@
  * Ownership of one decision: a lease to change its state and set its outcome, until an owner with a higher epoch takes over.
  * The record itself is the lease. Every write names the version that it replaces, so an owner that was paused and replaced
  * fails at its next write.
+ *
+ * The lease is the record's due time: once that passes, another process may claim the decision. With a `ttlMs` of 30 s and a
+ * renewal sent at 0 s, the next heartbeat is at 10 s (`atMs`), and without one the lease counts as lost at 30 s
+ * (`#validUntilMs`). Both count from the sending of the write, so the owner gives up no later than the store frees the record.
+ *
+ * Other callers write the same record, so a version conflict has three possible causes, which `#onConflict` tells apart:
+ *
+ *   the same epoch and still owned   a request was added, or a response was lost: take the new version and retry
+ *   no longer open                   another caller has set the outcome: the ownership ends, and `#decide` returns that outcome
+ *   another epoch, or no owner       the lease is lost
+ *
+ * `stopped` and `#hasEnded` are independent. `stopped` asks the work to end, and by itself still allows writes. `#hasEnded`
+ * forbids writes, and is also set after an orderly `settle` or `giveUp`. A lost lease sets both.
  */
 
 import { ClosedError, LeaseLostError } from '../../errors/errors.ts'
@@ -61,6 +74,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   leftForMs: number | undefined
   readonly #context: DecisionContext
   readonly #options: OwnershipOptions
+  /** The options of a write that renews the lease. `#write` recognises a renewal by the identity of this object. */
   readonly #renewal: WriteOptions
   #document: DecisionDocument
   #version: bigint
@@ -70,6 +84,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   #hasEnded = false
   #listener: (() => void) | undefined
   #isWriting = false
+  /** The writes that wait for their turn in `#serializeWrite`. */
   #queue: (() => void)[] | undefined
 
   constructor(context: DecisionContext, options: OwnershipOptions) {
@@ -118,6 +133,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     if (this.#listener !== undefined) withoutContext(this.#context.runtime.timers, this.#listener)
   }
 
+  /** The runner's shared timer calls this at `atMs`. It detects an expired lease, or sends a heartbeat. */
   reached(nowMs: number): void {
     const { ttlMs } = this.#options
     if (nowMs >= this.#validUntilMs) this.#markLost(`expired after ${ttlMs} ms`)
@@ -207,6 +223,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   ): Promise<Decided<Outcome>> {
     const change: Change = ({ format, epoch, owner, ...from }, stamp) => {
       const proposed = evaluate(outcome)
+      // The first outcome is final, so settling a resolved decision keeps the stored one.
       const first = from.status === 'open' ? proposed : from.outcome
       const next = { format, status, epoch, stamp, outcome: first, state }
       if (status === 'settled') return { ...next, requests: [] }
@@ -223,8 +240,10 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   }
 
   /**
-   * @returns `false` if it was decided by another caller, or if the lease expired meanwhile. A write that gives up the ownership
-   * needs no lease afterwards, so it counts once it is stored: no later owner would report what it did.
+   * Applies `change` to the current document and stores the result. `change` runs again after each conflict.
+   * @returns `false` if another caller has set the outcome, or if the lease expired during the write. The exception is a stored
+   * write that gives up the ownership: it returns `true` even after the expiry, because it needs no lease afterwards and no
+   * later owner would report what it did.
    */
   async #write(
     change: Change,

@@ -135,12 +135,18 @@ export function leaseHolder(
   const { clock, timers } = runtime
   /** The wait queue of each name that this holder holds or is acquiring. */
   const queues = new Map<string, LeaseWaitQueue>()
-  /** Separate queues for calls that try once while the name already has a queue. */
+  /**
+   * A call that tries once must get its own answer from the store, and not wait behind this process's holder or waiters. So if
+   * its name already has a queue, it gets a separate one. `last` is the newest of those.
+   */
   const tryOnceQueues = new Map<
     string,
     { readonly all: Set<LeaseWaitQueue>; last: LeaseWaitQueue }
   >()
-  /** Beyond this, tries share a request, so that a flood on one name does not fill the store's connection. Readers all succeed. */
+  /**
+   * With this many separate queues for one name, further tries join the newest while its request is in flight, so that a flood
+   * does not fill the store's connection. Read leases are exempt: all can be granted at once, and a queue gets one per request.
+   */
   const tryOnceQueuesMax = options.shared ? noLimit : 2 * (options.capacity ?? 1) + 16
   const unpublish = publishWaiters(context, queues)
   const longWaitMonitor = options.waitsLong && monitorLongWaits(timers, queues, options.waitsLong)

@@ -1,11 +1,23 @@
 /**
  * A reliable FIFO channel over a network that loses, duplicates and reorders messages. It uses sequence numbers, cumulative
  * acknowledgements and go-back-N. It connects two incarnations, and does not survive a restart of either.
+ *
+ * One object is one end, and handles both directions. Items are numbered from 0. `#queue` has the unacknowledged items, so
+ * `#queue[0]` has the number `#acknowledged`, and its first `#sent` items are in flight:
+ *
+ *   number   0 1 2 | 3 4       | 5 6        #acknowledged = 3, #sent = 2, #queue = items 3 to 6
+ *            acked | in flight | unsent
+ *
+ * The receiver drops a segment that starts after a gap. If nothing new is acknowledged by `retryAtMs`, the sender sets `#sent`
+ * to 0 and so sends again from item 3.
+ *
+ * An incarnation is one run of a process. Before any item is sent, an empty segment with `receiver: null` asks the other end
+ * for its incarnation. Every item is thus addressed to one incarnation, and a restarted process can tell that it is not meant.
  */
 
 export interface Segment<Item> {
   readonly sender: string
-  /** The incarnation that the sender has heard first. Until there is one, segments carry no items. */
+  /** The incarnation of the other end, as the sender knows it. While it is `null`, segments carry no items. */
   readonly receiver: string | null
   /** The number of the first of `items`. */
   readonly first: number
@@ -23,6 +35,7 @@ const retryMsMin = 200
 const retryMsMax = 2_000
 
 export class FifoChannel<Item> {
+  /** When `take` retransmits. It is infinite while no timer runs, and `take` starts the timer if anything is unacknowledged. */
   retryAtMs: number = Number.POSITIVE_INFINITY
   readonly #own: string
   #other: string | null = null
@@ -58,7 +71,7 @@ export class FifoChannel<Item> {
     return this.#queue.length >= itemsMax || this.#characters >= charactersMax
   }
 
-  /** Markers and reports have as much room again, so that a busy sender does not keep them out. */
+  /** The limit for a snapshot's markers and reports. It is twice that of messages, so that a busy sender cannot keep them out. */
   get isOverfull(): boolean {
     return this.#queue.length >= 2 * itemsMax || this.#characters >= 2 * charactersMax
   }
@@ -73,7 +86,7 @@ export class FifoChannel<Item> {
     return (this.#other ?? sender) !== sender || (receiver ?? this.#own) !== this.#own
   }
 
-  /** @returns the items that are next in order. */
+  /** The caller must first rule out `isOtherIncarnation`. @returns the items that are next in order, without duplicates. */
   receive({ sender, receiver, first, items, received }: Segment<Item>): readonly Item[] {
     this.#other = sender
     this.#owesReply ||= items.length > 0 || receiver === null
@@ -95,6 +108,7 @@ export class FifoChannel<Item> {
     if (beginsWaiting) this.retryAtMs = nowMs + this.#retryMs
     const first = this.#acknowledged + this.#sent
     const items = this.#other === null ? [] : this.#unsent()
+    // The handshake is sent whenever the timer starts, so it is repeated with the same backoff as items.
     const needsHandshake = beginsWaiting && this.#other === null
     if (items.length === 0 && !needsHandshake && !this.#owesReply) return undefined
     this.#owesReply = false

@@ -1,6 +1,17 @@
 /**
  * What a request does to the local replica: read, write, compare-and-set, expiry and eviction. The coordinator decides
  * when it runs and when its answer counts.
+ *
+ * A key has a list of concurrent versions, the highest rank first (`versions.ts`). A reader sees their values down to the first
+ * exclusive version. A delete writes a tombstone, which is a version with the value `null`, and is collected once all members
+ * have it. A position is a version vector, and `collected` is the position up to which tombstones may be gone.
+ *
+ * A write replaces all local versions, unless it has a `replaces` position that does not include some. Say a client reads
+ * `a`, another writes `b`, and the first then writes `c` with the position of its read. `b` stays as a sibling, and if the
+ * writer has `keepsSiblings` and a weak consistency level, readers get `c` and `b`.
+ *
+ * Only `serial` calls have a leader, so only they and the leader's sweep delete expired keys or evict. Any read hides an
+ * expired value.
  */
 import type { Context } from './context.ts'
 import type { CallMessage, CallResult, Version } from './types.ts'
@@ -9,7 +20,7 @@ import { sizeOf, valuesOf, visibleVersions } from './versions.ts'
 
 export interface Operations {
   execute(request: CallMessage): CallResult
-  /** Scans `count` keys and deletes the expired ones. Only a leader may call it. */
+  /** Scans the next `count` keys, and deletes the expired ones, or all of them while it must evict. Only a leader may call it. */
   sweep(count: number): void
   /** Drops the cursor, because an idle map iterator retains deleted keys. */
   endSweep(): void
@@ -40,8 +51,10 @@ export function createOperations(context: Context): Operations {
   }
 
   /**
-   * A leader writes again what it finds from an earlier term. Otherwise an unconfirmed write of a term in between could
-   * arrive later and outrank it, as in figure 8 of the Raft paper.
+   * Runs before each `serial` call. It deletes an expired value, and rewrites a version of an earlier term in the current one.
+   *
+   * Suppose that the leader of term 3 returns a value of term 1. An unconfirmed write of term 2 could arrive later and outrank
+   * it, as in figure 8 of the Raft paper. Once rewritten in term 3, the value outranks that write.
    */
   function adopt(key: string): void {
     const [top] = replica.get(key)
@@ -63,6 +76,7 @@ export function createOperations(context: Context): Operations {
       : []
     const size = sizeOf(key, [{ value }, ...siblings])
     const growth = size - sizeOf(key, versions)
+    // A write that does not grow the key always fits, so a full replica still allows deleting a value.
     if (growth > 0 && (size > entrySizeMax || replica.size() + growth > sizeMax)) return 'full'
     const wallMs = context.wallMs()
     const isExclusive = !keepsSiblings || consistency === 'linearizable' || consistency === 'serial'
@@ -71,6 +85,10 @@ export function createOperations(context: Context): Operations {
     return 'ok'
   }
 
+  /**
+   * Lists the keys changed after `since`. It is a `conflict` if they are too many, or if a collected tombstone could be among
+   * them.
+   */
   function changes(since: Vector): CallResult {
     const { vector: position, collected } = replica.header()
     const delta = covers(since, collected) ? replica.delta(since, changedKeysMax) : undefined
@@ -95,6 +113,8 @@ export function createOperations(context: Context): Operations {
       const status = value === undefined ? 'ok' : write(call, value)
       const versions = replica.get(key)
       const [top] = versions
+      // The coordinator answers once a quorum has this position. It covers what the caller had seen (`needs`) and every version
+      // of the key. A key without versions may have had a tombstone, so its position covers all that were collected.
       const position =
         top === undefined
           ? join(needs, replica.header().collected)

@@ -1,6 +1,14 @@
 /**
  * Collects outputs. Each message declares whether it depends on the term and vote, or also on the log. `drain` turns that into
  * the ticket of the write that must be durable first.
+ *
+ * A ticket is the sequence number of a write. The host performs writes in order and reports the last durable ticket, which is
+ * `disk.written`. In names, "ballot" means the term and the vote. A message waits according to its `needs`:
+ *
+ *   nothing   leaves at once. A leader's append does not wait for the leader's own disk.
+ *   ballot    waits for `disk.ballotTicket`, the last write that changed the term or vote. Otherwise a member could grant a
+ *             vote, crash, and vote again in the same term.
+ *   log       acknowledges entries, and waits for the latest write. If those entries are durable already, it waits as `ballot`.
  */
 
 import { isDiskStalled } from './disk-stall.ts'
@@ -71,6 +79,7 @@ const noOutputs: RaftOutputs = Object.freeze({
 /** Empties the outbox. Cheap when there is nothing in it. */
 export function drain(state: RaftState): RaftOutputs {
   const { outbox } = state
+  // This must precede `sortMessages`, because it issues the ticket for which the messages of this step wait.
   const write = nextWrite(state)
   const committed = nextCommitted(state)
   if (write === undefined && committed.length === 0 && isEmpty(outbox)) return noOutputs
@@ -119,17 +128,22 @@ function sortMessages(state: RaftState): Pick<RaftOutputs, 'send' | 'sendAfter'>
   return { send: now, sendAfter: after }
 }
 
+/**
+ * Gathers all changes since the last write into one, and issues its ticket. A new commit index alone is only a hint for a
+ * faster restart, so it is written only when a heartbeat has set `commitDue`, and without a sync.
+ */
 function nextWrite(state: RaftState): RaftWrite | undefined {
   const { disk, log } = state
   const last = lastIndexOf(log)
   const grows = last > log.taken
   const sync = grows || disk.ballotDue || log.cutDue
   if (!sync && !(disk.commitDue && disk.commit < state.commit)) return undefined
+  // The disk was idle, so the check for a stalled disk counts from this write.
   if (disk.written === disk.ticket) disk.checkAtMs = state.nowMs + state.settings.electionMs
   const writeSequence = ++disk.ticket
   const entries = grows ? entriesBetween(log, log.taken + 1, last) : []
-  // While a snapshot is being put in place the log takes no entries, and a new vote may be written before or
-  // after it: this cut is right both ways.
+  // The write voids all entries after `keepUntil`. While a snapshot is being installed the log takes no entries, but a vote
+  // may reach the disk before or after the snapshot. The larger index is right in both cases, because it cuts nothing.
   const keepUntil = grows ? log.taken : Math.max(log.taken, state.installing?.index ?? 0)
   if (grows) log.taken = last
   if (disk.ballotDue) disk.ballotTicket = writeSequence

@@ -1,5 +1,15 @@
 /**
  * Finds the transaction that has locked a row in InnoDB, while another transaction waits for it.
+ *
+ * A holder that freezes inside a transaction keeps its row lock after its lease has ended, and blocks the next holder. While
+ * that one waits, `mysql.ts` runs these steps on a second connection, and `row-wait.ts` decides whether to kill the blocker:
+ *
+ * 1. `waitForTick` waits for a moment at which InnoDB refreshes its list of transactions.
+ * 2. `readToken` reads the fencing token in the row, which is the blocker's if the blocker has written the row.
+ * 3. `findBlocker` finds the id of the transaction with the lock, and then its session. MariaDB has the id in `innodb_locks`.
+ *    MySQL has it in `data_locks`, or failing that in the text of `SHOW ENGINE INNODB STATUS`.
+ *
+ * A wrong answer could kill a healthy session, so a lookup that is stale or does not match the row gives no blocker.
  */
 
 import { hasErrorCode } from '../../errors/client-error.ts'
@@ -64,7 +74,9 @@ export async function findBlocker(
   const owners = isMariadb
     ? selectOwners(row, true)
     : await findOwnersOnMysql(ask, row, textOf(server?.db))
-  // `innodb_trx` is a cache, which frequent readers keep from being refreshed. It is current if it shows this transaction.
+  // `innodb_trx` is a cache, which frequent readers keep from being refreshed. The join with `own` yields rows only if the
+  // cache shows this connection's current transaction. On a connection that has had earlier transactions, the nonce in the text
+  // of the query proves that the entry is not one of those.
   const nonce = textOf(server?.nonce)
   const isThisTransaction = ask.isNew ? 'TRUE' : `own.trx_query LIKE '%${nonce}%'`
   const [found] = await ask(`SELECT '${nonce}' AS nonce, CAST(trx.trx_id AS CHAR) AS id,
@@ -77,7 +89,8 @@ export async function findBlocker(
     WHERE trx.trx_id IN (${owners})`)
   if (found === undefined) return undefined
   const command = `KILL CONNECTION ${Number(found.thread)}`
-  // A transaction that has written nothing may have locked the row without a fence.
+  // In a table with tokens, `token` identifies the blocker only if the blocker wrote it. A transaction that has written nothing
+  // may have locked the row without a fence, so it is not killed. Neither is one whose token could not be read.
   const isProtected =
     row.token !== undefined && (token === undefined || Number(found.modified) === 0)
   return {
@@ -85,13 +98,14 @@ export async function findBlocker(
     session: `session ${found.thread} (${textOf(found.about)})`,
     command,
     token,
-    // It is counted in whole seconds.
+    // The server counts whole seconds, so one is subtracted to never overstate the idle time.
     idleMs: (Number(found.idle) - 1) * 1_000,
     isProtected,
     end: () =>
       ask(command).then(
         () => true,
         (error: unknown) => {
+          // ER_NO_SUCH_THREAD: the session has already ended.
           if (hasErrorCode(error, /^1094$/)) return false
           if (!isDenied(error)) throw error
           return isMariadb ? 'CONNECTION ADMIN' : 'CONNECTION_ADMIN'
@@ -100,6 +114,7 @@ export async function findBlocker(
   }
 }
 
+/** The account lacks access to a database (1044), to another's session (1095) or to a table (1142), or a privilege (1227). */
 export const isDenied = (error: unknown): boolean => hasErrorCode(error, /^(1044|1095|1142|1227)$/)
 
 /** The sessions of this account that have been idle for at least this long. It needs no privilege. */
@@ -124,8 +139,14 @@ const withoutEscapes = (text: string): string =>
   text.replace(/['"\\]/g, '').replace(/\p{Cc}/gu, (control) => escapeLetters[control] ?? control)
 
 /**
- * Reads `SHOW ENGINE INNODB STATUS`, for a MySQL whose Performance Schema is off or may not be read. It prints each record that
- * a transaction waits for, and the field after a record's primary key is the id of the last transaction that wrote it.
+ * Reads `SHOW ENGINE INNODB STATUS`, for a MySQL whose Performance Schema is off or may not be read. For each waiting
+ * transaction it prints the statement, and then the record that it waits for. The field after the primary key is the six-byte
+ * id of the last transaction that wrote the record. For the key `job`, the result here is 0x1a2b:
+ *
+ *   ------- TRX HAS BEEN WAITING 2 SEC FOR THIS LOCK TO BE GRANTED:
+ *   RECORD LOCKS … index PRIMARY of table `shop`.`fences` …
+ *    0: len 3; hex 6a6f62; asc job;;
+ *    1: len 6; hex 000000001a2b; asc      +;;
  */
 function findLastWriter(
   status: string,
@@ -144,6 +165,7 @@ function findLastWriter(
       const hex = toHex(value)
       const sizeBytes = hex.length / 2
       if (Number(total) !== sizeBytes || !hex.startsWith(shown)) return false
+      // Two long keys can share their length and their start, so the waiting statement must also contain the whole value.
       return sizeBytes <= shownBytes || withoutEscapes(query).includes(withoutEscapes(value))
     })
     const writer = fields[values.length]?.[1]

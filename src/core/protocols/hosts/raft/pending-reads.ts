@@ -1,6 +1,16 @@
 /**
  * Tracks read barriers. All readers of one tick share a read index request, which is safe because it is sent after they all
  * began. Reads have no effect, so a failed request is retried.
+ *
+ * A reader is in one of four places, and moves with the other readers of its request:
+ *
+ *   #queued     waits for the next `take`, which makes one request for each mode
+ *   #inFlight   its request waits for a read index, or for a refusal
+ *   #behind     has its read index, and resolves when this member has applied that index
+ *   #parked     was refused, usually for lack of a leader. The host calls `retry` at a new leader, or after a heartbeat interval.
+ *
+ * A reader that times out or is aborted stays in its list, marked as `over`, and `take` drops it. So `#count`, and not the
+ * length of the lists, is the number of readers that still wait.
  */
 import { CancelledError, LimitExceededError, UnavailableError } from '../../../errors/errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

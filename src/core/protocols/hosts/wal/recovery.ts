@@ -3,6 +3,16 @@
  *
  * After a failed sync, the page cache may still show bytes that the kernel will never write. A new process would trust them
  * and lose them in the next power loss. Recovery therefore rewrites and syncs everything that no later record proves durable.
+ *
+ * All segments but the last are sealed: each was synced to its end before the next was created, so any damage in one is
+ * corruption. The last segment may end in a torn write. Each record has a `durable` field, the highest sequence that was synced
+ * when it was written (`format.ts`), and a record is proven if a later one has it within that field:
+ *
+ *   sequence   7   8   9   10        11
+ *   durable    6   7   7   damaged   9 or 10
+ *
+ * With 9 in record 11, nothing shows that record 10 was ever synced. The log is cut before it, and the unproven records 8 and 9
+ * are rewritten. With 10, the damaged record had been synced and perhaps acknowledged, so recovery fails (`torn-tail.ts`).
  */
 import { CorruptDataError } from '../../../errors/errors.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
@@ -38,6 +48,7 @@ export async function recoverLog(
     throw new CorruptDataError(`${folder}: the log is gone; all its segments are missing`)
   }
   const sizes = new Map<number, number>()
+  // The sequence and checksum with which the next segment must begin. They are unknown if earlier segments were deleted.
   let end: ExpectedRecord | undefined = numbers[0] === 1 ? { sequence: 1, chain: 0 } : undefined
   for (const segment of numbers.slice(0, -1)) {
     const sealed = await readSealed(context, segment, end)
@@ -79,7 +90,10 @@ async function readSealed(
   }
 }
 
-/** @returns `undefined` if it holds nothing at all, and never did. */
+/**
+ * Replays the last segment, cuts off a torn write, and leaves the file open for appending.
+ * @returns `undefined` if it has no valid header and opening, and no record in it proves that it once had.
+ */
 async function readLast(
   { disk, options, logId }: RecoveryContext,
   segment: number,
@@ -94,6 +108,7 @@ async function readLast(
     const offset = read === undefined ? 0 : reader.position()
     const expected = read === undefined ? after : reader.expected()
     if (expected === undefined) throw corruptionError(path, 0, 'it is the first segment left')
+    // `offset` is where the valid records end. Any bytes after it are a torn write, unless they prove the next record durable.
     const location = { logId, segment, offset }
     const proof = await findDurabilityProof(file, reader.sizeBytes, location, expected.sequence)
     if (proof !== undefined) {
@@ -122,11 +137,15 @@ async function reopenSealed(
 interface ReplayResult {
   /** The offset after the opening record. */
   readonly start: number
-  /** Where the first record stands that nothing proves durable; 0 if it is the opening. */
+  /** The offset of the first unproven record. It is 0 if that is the opening, so that the segment's header is rewritten too. */
   readonly unprovenFrom: number
 }
 
-/** @returns `undefined` if there is no header or no opening that fits. */
+/**
+ * Replays the valid records of a segment, and leaves `reader` after the last one.
+ * @param after how the previous segment ended, if that is known.
+ * @returns `undefined` if the header or the opening is invalid, or the header does not continue `after`.
+ */
 async function readRecords(
   reader: SegmentReader,
   after: ExpectedRecord | undefined,
@@ -138,6 +157,7 @@ async function readRecords(
   if (after !== undefined && (after.sequence !== sequence || after.chain !== chain)) {
     return undefined
   }
+  // `start` is 0 until the opening has been read. `unproven` has the records above the highest `durable` so far.
   let start = 0
   let durable = 0
   let unproven: { readonly sequence: number; readonly position: number }[] = []
@@ -160,7 +180,7 @@ async function readRecords(
 
 const copyBytes = 1_048_576
 
-/** See the top of this file. */
+/** Cuts off a torn write, and writes the unproven bytes over themselves, so that the kernel writes them again at the sync. */
 async function rewriteTail(file: DiskFile, reader: SegmentReader, from: number): Promise<void> {
   const end = reader.position()
   if (reader.sizeBytes > end) await file.truncate(end)

@@ -4,6 +4,14 @@
  *
  * Each slot counts promises and acceptances under its own configuration. The leader therefore pauses at the first slot of a
  * new configuration until it has promises from those members.
+ *
+ * Example: slots up to 4 are chosen, and the promises report values in slots 5 and 7. The leader proposes the value with the
+ * highest ballot in 5 and in 7 (`found`), a no-op in 6 because it is below `foundTo`, and queued commands from 8 on. The window
+ * is `alpha`: no slot beyond `commit + alpha` is proposed, because its configuration is not known yet.
+ *
+ * A promise with many accepted values arrives in pages. Each covers the slots from `start` to `end`, and the last one has the
+ * end `endOfSlots`. A member's promise counts for a slot only if its pages reach that slot (`promisedTo`), because until then
+ * the leader may not know what the member has accepted there.
  */
 import { compareBallots, sameBallot } from '../ballot.ts'
 import { configurationAt } from '../durable.ts'
@@ -65,22 +73,26 @@ export function onPromise(state: PaxosState, message: Message & { kind: 'promise
   const { from, ballot, start, end, entries, floor, commit } = message
   if (lead === undefined || !sameBallot(ballot, lead.ballot)) return
   const before = lead.promisedTo.get(from) ?? lead.start - 1
+  // Ignore a page that leaves a gap after the earlier ones, or adds nothing to them.
   if (start > before + 1 || end <= before) return
   lead.promisedTo.set(from, end)
   for (const { slot, ballot: acceptedIn, value } of entries) {
     lead.foundTo = Math.max(lead.foundTo, slot)
-    // What is proposed or chosen is settled: it rests on a quorum already.
+    // A slot that is already proposed had a quorum of promises, and a chosen one is final. Neither may change its value now.
     if (slot < lead.next || slot <= durable.commit) continue
     const highest = lead.found.get(slot)
     if (highest !== undefined && compareBallots(highest.ballot, acceptedIn) >= 0) continue
     lead.found.set(slot, { ballot: acceptedIn, value })
   }
+  // The member has compacted the slots up to `floor`. They are chosen, but its promise cannot report their values, so they
+  // would look like gaps. The leader must learn them and never propose in them.
   lead.floor = Math.max(lead.floor, floor)
   if (commit > durable.commit) requestCatchUp(state, from)
   if (end === endOfSlots) return
   sendDurably(state, from, { kind: 'prepare', ballot, start: end + 1 })
 }
 
+/** Counts the votes, and then commits slots in order, for as long as the next one has a quorum in its own configuration. */
 export function onAccepted(state: PaxosState, message: Message & { kind: 'accepted' }): void {
   const { lead, durable } = state
   if (lead === undefined || !sameBallot(message.ballot, lead.ballot)) return
@@ -97,6 +109,7 @@ export function onAccepted(state: PaxosState, message: Message & { kind: 'accept
     lead.mustBeat = true
     commitNext(state)
     lead.votes.delete(slot)
+    // The chosen value may have brought a configuration into force that removes this member.
     if (state.lead === undefined) return
   }
 }
@@ -144,6 +157,7 @@ export function hasPromises(
   return promised.length >= quorums.prepare
 }
 
+/** The order is what makes Paxos safe: a value that may have been chosen goes before any new one. `undefined`: nothing to do. */
 function nextValue(state: PaxosState, lead: Leadership, slot: number): Value | undefined {
   const accepted = lead.found.get(slot)
   if (accepted !== undefined) return accepted.value

@@ -1,6 +1,15 @@
 /**
  * Log replication on the leader. Messages are built when outputs are taken, so the proposals of one tick share one message per
  * follower, up to `messageBytesMax`.
+ *
+ * Each follower has a `Progress` (`state.ts`): its log is known to match up to `match`, and `next` is the next entry to send.
+ * Its mode is `probing`, `replicating` or `snapshot` (`progress.ts`). A round is a numbered broadcast, which each heartbeat
+ * interval or batch of reads begins. Every append and heartbeat carries the current round and the reply repeats it, so the
+ * leader knows how recent a reply is.
+ *
+ * Example: the leader has entries 1 to 9, and a follower 1 to 4. A probe with `prevIndex` 9 is refused with the hint 4. The
+ * next probe, with `prevIndex` 4, is accepted. The follower is then `replicating`, and gets further appends without a wait for
+ * replies.
  */
 
 import { activeConfiguration, lastConfiguration } from '../log/configurations.ts'
@@ -51,6 +60,7 @@ function beginRound(state: RaftState, lead: Leadership): void {
 }
 
 function sendHeartbeat(state: RaftState, lead: Leadership, progress: Progress): void {
+  // A heartbeat has no consistency check, so it must not commit entries beyond those that are known to match.
   const commit = Math.min(state.commit, progress.match)
   send(state, progress.id, { kind: 'heartbeat', commit, round: lead.round })
 }
@@ -66,12 +76,17 @@ function sendAppends(state: RaftState, lead: Leadership, progress: Progress): bo
     if (progress.mode === 'probing') break
   }
   if (sent) return true
+  // No entries were sent. An empty append still goes out as a probe, to announce a commit, or to detect a loss (`nudgeDue`).
   const hasNewCommit = progress.mode === 'replicating' && isCommitDue(state, lead, progress)
   if (!hasNewCommit && !progress.nudgeDue && progress.mode === 'replicating') return false
   sendAppend(state, lead, progress, 0)
   return true
 }
 
+/**
+ * Whether the follower needs a message only to learn the commit index. That normally waits until `commitDueAtMs`, in case an
+ * append carries it first. It does not wait if a forwarded request or a configuration depends on the commit.
+ */
 function isCommitDue(state: RaftState, lead: Leadership, { commitSent }: Progress): boolean {
   if (commitSent >= state.commit) return false
   const awaitedIndex = Math.max(lead.awaitedIndex, lastConfiguration(state).index)
@@ -85,6 +100,7 @@ function isFull(state: RaftState, progress: Progress): boolean {
   )
 }
 
+/** @param bytesMax 0 sends no entries. */
 function sendAppend(
   state: RaftState,
   lead: Leadership,
@@ -131,6 +147,7 @@ function recordReply(state: RaftState, lead: Leadership, progress: Progress, rou
   progress.active = true
   if (round <= progress.round || round > lead.round) return
   progress.round = round
+  // `sentMs` ends with the current round. A round that is too old to be in it does not extend the lease.
   const sentMs = lead.sentMs[lead.sentMs.length - 1 - (lead.round - round)]
   if (sentMs !== undefined) progress.roundSentMs = Math.max(progress.roundSentMs, sentMs)
   confirmReads(state, lead)
@@ -166,7 +183,7 @@ function onAccepted(state: RaftState, lead: Leadership, progress: Progress, inde
     becomeReplicating(progress)
     lead.sendDue = true
   } else if (progress.mode === 'snapshot' && termAt(state.log, progress.match) !== undefined) {
-    // It has come far enough by other means.
+    // The follower now matches an entry that the log still has, so it needs no snapshot.
     becomeReplicating(progress)
     lead.sendDue = true
   }
@@ -177,6 +194,10 @@ function onAccepted(state: RaftState, lead: Leadership, progress: Progress, inde
   advanceTransfer(state)
 }
 
+/**
+ * Moves `next` back after a failed consistency check. `index` is the `prevIndex` of the refused append. The hint is the
+ * follower's last entry that can still match, which lets the leader skip whole terms instead of one entry for each probe.
+ */
 function onRefused(
   state: RaftState,
   lead: Leadership,
@@ -186,6 +207,8 @@ function onRefused(
   const { index, hintIndex, hintTerm } = reply
   if (progress.mode === 'snapshot') return
   if (index <= progress.match) {
+    // The follower refuses an entry that it has acknowledged. That is harmless if the append may be older than the
+    // acknowledgement.
     if (reply.round <= progress.matchRound) return
     // This reply is not stale, so the member runs on an older copy of its disk. Without a reset it would never catch up.
     const lost = { member: progress.id, index: progress.match }
@@ -211,7 +234,10 @@ export function onUnreachable(state: RaftState, member: string): void {
   if (progress?.mode === 'replicating') becomeProbing(progress, progress.match + 1)
 }
 
-/** A leader that a majority did not answer for an election timeout cannot know that it still leads. */
+/**
+ * Whether a quorum has replied since the last call, which starts the next period. It is called once per election timeout, and a
+ * leader without a quorum steps down, because it cannot know that it still leads.
+ */
 export function hasQuorum(state: RaftState, lead: Leadership): boolean {
   const self = state.settings.id
   const isActive = isQuorum(

@@ -1,6 +1,14 @@
 /**
  * The state that results from the log's records: term, vote, commit index and the start of each term. Replaying the records
  * restores it. Entries are kept only during recovery, and only those after the snapshot.
+ *
+ * There are three kinds of records (`record-codec.ts`). An `opening` starts each segment and sums up the segments before it,
+ * which may have been deleted. A `write` cuts the log after `keepUntil` and then appends. A `reset` says that a received
+ * snapshot replaces the log.
+ *
+ * `termStarts` stands in for the entries. It has the first known index of each term, in ascending order. For entries 1 to 5
+ * with the terms 1 1 1 3 3 it is (0, 0), (1, 1), (4, 3), as pairs of index and term. A write with `keepUntil: 3` and an entry
+ * of term 4 makes that (0, 0), (1, 1), (4, 4). The term of an index before the first pair is unknown.
  */
 import { CorruptDataError, InvalidArgumentError } from '../../../../errors/errors.ts'
 import type { Entry, MemberId } from '../../../raft/log/entry.ts'
@@ -38,7 +46,9 @@ export function logImage(keepAfter: number): LogImage {
   let lastIndex = 0
   let termStarts: TermStart[] = [{ index: 0, term: 0 }]
   let reset: ResetRecord | undefined
+  /** The entries after `keepAfter`, without gaps. It is `undefined` once recovery has taken them. */
   let entries: Entry[] | undefined = []
+  /** Whether any record has been applied. */
   let opened = false
 
   function termAt(index: number): number | undefined {
@@ -57,6 +67,7 @@ export function logImage(keepAfter: number): LogImage {
     }
   }
 
+  /** The first opening initializes the image. A later one must agree with what the records before it have built. */
   function applyOpening(record: OpeningRecord): void {
     if (opened) {
       const same = record.lastIndex === lastIndex && record.term === term && record.vote === vote
@@ -87,6 +98,9 @@ export function logImage(keepAfter: number): LogImage {
     if (termStarts.length > termStartsMax) termStarts = termStarts.slice(-termStartsMax / 2)
   }
 
+  /**
+   * If the log has the snapshot's last entry, the entries after it stay valid (Raft paper, section 7). Otherwise all are void.
+   */
   function applyReset(record: ResetRecord): void {
     reset = record
     if (termAt(record.index) === record.term) return
