@@ -170,7 +170,10 @@ describe('transactional message with checkBack', () => {
         to: queue(old, 'orders'),
         timeoutMs: 1_000,
       })
-      marked.send('marker', () => new Promise(() => {}), { id: 'b' }).catch(() => {})
+      await new Promise((onStored) => {
+        const hang = () => new Promise(() => onStored(undefined))
+        marked.send('marker', hang, { id: 'b' }).catch(() => {})
+      })
       const first = another()
       await define(first, () => 'rollback')
         .paid.send('function', lost, { id: 'a' })
