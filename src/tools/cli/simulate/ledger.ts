@@ -155,7 +155,8 @@ function createRangeWriter(
     const nowMs = Date.now()
     const elapsedMs = nowMs - writtenMs
     writtenMs = nowMs
-    failure = failed
+    // A later range may hold seeds that passed while this one was running.
+    failure ??= failed
     const range: SeedRange = {
       format: 1,
       scenario,
