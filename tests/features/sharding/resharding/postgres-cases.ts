@@ -143,6 +143,21 @@ export function postgresCases(fixture: Fixture): void {
     await (await start({ databases: await both(a, b) })).expectMoved()
   })
 
+  it('OR-4: so does a cycle whose tables are listed with another between them', async () => {
+    const { a, b, start } = await moving(
+      fixture,
+      { addresses: 'user_id', orders: 'user_id', users: 'id' },
+      [
+        orders,
+        'CREATE TABLE users (id INT PRIMARY KEY, address_id INT)',
+        'CREATE TABLE addresses (id INT PRIMARY KEY, user_id INT REFERENCES users)',
+        'ALTER TABLE users ADD FOREIGN KEY (address_id) REFERENCES addresses',
+      ],
+      linkedRows.slice(0, 3),
+    )
+    await (await start({ databases: await both(a, b) })).expectMoved()
+  })
+
   it('OR-4: a large key with children moves under a role for which foreign keys stay enforced', async () => {
     const { a, b, start } = await moving(
       fixture,

@@ -46,6 +46,7 @@ export async function readSide(shard: Shard, tables: Tables): Promise<Side> {
   }
 }
 
+/** Parents come before their children. `cyclic` is the length of the prefix that includes every table of a cycle. */
 function sortByDependency(
   tables: Tables,
   foreignKeys: readonly ForeignKey[],
@@ -62,18 +63,17 @@ function sortByDependency(
     return ancestors
   }
   const order: string[] = []
-  let cyclic = 0
+  const inCycles = new Set<string>()
   while (left.size > 0) {
     // A table is ready if it waits only for its own cycle.
     const isReady = (table: string) =>
       [...ancestorsOf(table)].every((one) => ancestorsOf(one).has(table))
     const next = [...left].find(isReady) ?? ''
     order.push(next)
-    if (parentsOf(next).length > 0)
-      cyclic = Math.max(cyclic, order.length + ancestorsOf(next).size - 1)
+    for (const table of ancestorsOf(next)) inCycles.add(table)
     left.delete(next)
   }
-  return { order, cyclic }
+  return { order, cyclic: order.findLastIndex((table) => inCycles.has(table)) + 1 }
 }
 
 export function columnList(catalog: Catalog): readonly string[] {
