@@ -1,5 +1,6 @@
 /**
- * `join` and `stats` of a log store on Kafka's own consumer groups. All else, reading included, stays with the given store.
+ * `join` and `stats` of a log store on Kafka's own consumer groups. `deleteGroup` is refused, and all else, reading included,
+ * stays with the given store. `handover.ts` takes over a group whose checkpoints were in the record store.
  */
 import { CapabilityMissingError, ClosedError } from '../../../core/errors/errors.ts'
 import type { DriverContext } from '../../../core/ports/driver.ts'

@@ -23,8 +23,25 @@ export interface ConnectedShard extends Shard {
 type Use = <Result>(work: (tx: unknown) => Result | Promise<Result>) => Promise<Result>
 
 const lockPollMs = 100
-/** Changed row, full disk or table, lock timeout, read-only server, and idle timeout. */
-const transientNumbers = [1020, 1021, 1114, 1205, 1290, 4031]
+/**
+ * Errors that are the statement's fault, and that the pool's general rules do not know: a statement that cannot run in a
+ * transaction, dependent objects, an unknown schema, and a new value of an enum. MySQL has no class for most such errors.
+ */
+const refusedStates = /^(25|2B|3F|55P04|HY000)/
+/** The members of those classes that are the server's fault. */
+const transientCodes: readonly unknown[] = [
+  1020, // a row has changed
+  1021, // the disk is full
+  1114, // a table is full
+  1205, // lock timeout
+  1290, // read-only server
+  1792, // read-only transaction
+  1836, // read-only InnoDB
+  4031, // idle timeout
+  '25006', // read-only Postgres, as after a failover
+  '25P03', // idle in a transaction
+  '25P04', // transaction timeout
+]
 /** The database that each error came from. The pool must pass a client's error on unchanged, so the name is kept beside it. */
 const failedDatabases = new WeakMap<object, string>()
 
@@ -66,9 +83,8 @@ export function typedError(error: unknown): Error {
   if (isHoldfastError(error)) return error
   const name = failedDatabases.get(Object(error)) ?? ''
   const { code, sqlState = code, errno } = Object(error)
-  // Dependent objects, unknown schemas and the like, which only DDL meets. MySQL has no class for most of them.
-  if (!/^(25|2B|3F|55P04|HY000)/.test(sqlState) || transientNumbers.includes(errno))
-    return shardError(name, error)
+  const isTransient = transientCodes.includes(errno) || transientCodes.includes(sqlState)
+  if (isTransient || !refusedStates.test(sqlState)) return shardError(name, error)
   return new InvalidArgumentError(`shard "${name}" refused the statement: ${errorMessage(error)}`, {
     cause: error,
     details: { shard: name },

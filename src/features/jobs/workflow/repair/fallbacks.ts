@@ -2,8 +2,9 @@
  * Keeps a repair from retrying a failure that the function has handled with a fallback, which would do that work twice. If the
  * function throws its own error, the journal cannot tell a fallback from a `catch` that reports the failure and then throws.
  *
- * A second replay can. It runs no step, and every call succeeds in it. If the function omits work that it has finished, and
- * still throws the same error, then that work was a fallback and no failure has caused the error.
+ * A second replay can. It runs no step, and every step, child and sleep succeeds in it. If the function omits work that it has
+ * finished, and still throws the same error, then that work was a fallback and no failure has caused the error. A new wait or
+ * `flow.begin` ends the replay without a verdict, and the failure is then retried.
  *
  * In this example, `card` has failed and `invoice` has completed. The error at the end has no `cause`:
  *
