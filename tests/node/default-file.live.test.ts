@@ -49,11 +49,11 @@ it.each([
     'unsent outbox messages',
     async (node) => {
       await node.port('database')
-      const connection = new DatabaseSync(path)
+      const connection = new DatabaseSync(path, { timeout: 30_000 })
       await using direct = holdfast({ ...shop, database: sqlite(connection) })
       const events = outbox(direct, 'events')
       await direct.start()
-      connection.exec('BEGIN')
+      connection.exec('BEGIN IMMEDIATE')
       events.send(connection, queue(direct, 'mail'), 1)
       connection.exec('COMMIT')
       connection.close()

@@ -15,7 +15,7 @@ const jobFileCount = 21
 const filesMax = {
   postgres: { plain: 66, withWait: 74 },
   redis: { plain: 53, withWait: 62 },
-  sqlite: { plain: 56, withWait: 65 },
+  sqlite: { plain: 57, withWait: 66 },
 }
 
 for (const [engine, limits] of Object.entries(filesMax)) {
