@@ -361,7 +361,7 @@ if value and (sub(value, 1, 1) == 'F' or sub(value, 18, 18 + #ARGV[1]) == ARGV[1
 end
 return 0`)
 
-/** Takes the lock from whoever holds it. Returns 1 if it was held. */
+/** Takes the lock from its holder. Returns 1 if it was held. */
 export const evictLockScript: string = allowOom(`${prelude}
 local value = call('GET', key)
 if not value or not string.find(value, '^[hH]') then return 0 end

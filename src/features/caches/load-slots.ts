@@ -5,7 +5,7 @@
  * A load that waits for another is "blocked", and the one that it waits for is "nested". Nested loads go first, then those of
  * callers, and then refreshes. A load is in one of four states:
  *
- * - a refresh without a ticket, in `#queuedRefreshes`, until a slot is idle or somebody waits for it;
+ * - a refresh without a ticket, in `#queuedRefreshes`, until a slot is idle or a caller waits for it;
  * - waiting in `#queue`, which may shed it;
  * - running;
  * - ended (`isEnded`), after `#leave`. Its function may still run if it has outlasted its time limit.

@@ -81,7 +81,7 @@ export function socketIoAdapter(node: HoldfastNode, name: string): typeof Adapte
       return fetching.finally(() => this.#fetches.delete(fetching))
     }
     protected async doPublish(message: ClusterMessage | ClusterResponse): Promise<string> {
-      // A closed adapter sends without its id. The other servers would take the id as a sign of life, and wait for its
+      // A closed adapter sends without its id. The other servers would take the id as a heartbeat, and wait for its
       // responses again.
       channel.publish(this.isClosed ? { ...message, uid: '' } : message)
       return ''

@@ -2,7 +2,7 @@
  * Prepared transactions over a pool of connections: what Postgres, MySQL and MariaDB have in common.
  *
  * A branch is one database's part of a two-phase commit. It writes a `committed` marker row as its last statement
- * before it prepares, so the marker exists exactly if the branch has committed. Whoever finds no prepared branch to end
+ * before it prepares, so the marker exists exactly if the branch has committed. A caller that finds no prepared branch to end
  * inserts a `rolled-back` marker under the same key. Only one of the two can be stored, so the marker decides the
  * outcome, and a branch that is still running can no longer prepare.
  */

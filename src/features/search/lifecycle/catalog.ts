@@ -2,7 +2,7 @@
  * This process's view of the generations of an index (`generations.ts`), and their open shards. The generations are
  * stored in registers, small versioned documents in an index of their own.
  *
- * Nothing notifies a process of a change. Instead each use states how old a view may be, and whoever changes a
+ * Nothing notifies a process of a change. Instead each use states how old a view may be, and a process that changes a
  * generation waits out those ages (`viewAgeMaxMs`, `writeViewAgeMaxMs`) before it relies on all processes knowing.
  */
 import {

@@ -6,7 +6,7 @@
  * source is known to have made just that change.
  *
  * For example, the copy has plan 7 and the snapshot does not, and sharded subscriptions refer to it with ON DELETE CASCADE. If
- * the broadcast has deleted plan 7, `written` lists it, and the copy deletes it with its subscriptions. If somebody has
+ * the broadcast has deleted plan 7, `written` lists it, and the copy deletes it with its subscriptions. If a writer has
  * inserted it into this copy alone, `written` does not list it, and the snapshot is refused. `rewrites.ts` has examples of the
  * changes that the final rows hide altogether.
  */

@@ -11,7 +11,7 @@
  * For example, message A of a key fails, and B follows it. On a queue with keys, both are sent at once, and the queue keeps
  * their order. On a queue without keys:
  * 1. `sendInTurn` sends A, because no turn is ahead of it.
- * 2. `sendInTurn` stores B in a record, and only then stores its turn. So whoever sees that turn can also find the letter.
+ * 2. `sendInTurn` stores B in a record, and only then stores its turn. So a consumer that sees that turn can also find the letter.
  * 3. When A is handled or discarded, `finish` records that, sends B, and deletes the record of A, if it has one.
  *
  * After a crash, a step is repeated. The repeat claims the same id, so the queue drops it.
