@@ -80,6 +80,8 @@ export interface JobWrite {
   readonly from?: readonly StoredStatus[] | undefined
   /** The expected length of the journal, for optimistic concurrency control. */
   readonly seen?: number | undefined
+  /** The length of the journal as the worker last saw it. It is no condition: a store may use it to shorten its response. */
+  readonly knownLength?: number | undefined
   /** For a write that only appends `entries`: it also applies to a job that has ended, whose retention stays as it is. */
   readonly evenIfEnded?: boolean | undefined
 

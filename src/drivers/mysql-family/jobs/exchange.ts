@@ -3,7 +3,7 @@
  * its maintenance (`tends`), a take, and a request for the counts of its groups (`survey`).
  *
  * `holdfast_job_append_single` appends one journal entry, and `holdfast_job_exchange_single` ends one job, takes jobs, or both.
- * If they cannot finish, they change and select nothing, and `holdfast_job_exchange_batch` does the work. The comments in
+ * If they cannot finish, they change nothing, and `holdfast_job_exchange_batch` does the work. The comments in
  * `../routines/jobs.sql` describe the rows.
  */
 
@@ -78,8 +78,11 @@ async function callAppend(
   const values = encodeAppend(requests)
   if (values === undefined) return undefined
   const [row] = await callProcedure(statements, 'holdfast_job_append_single', values)
-  if (row === undefined) return undefined
-  const written = parseWriteResult(`applied running ${row.its_status} ${row.its_entries}`)
+  if (row?.its_status === null) return undefined
+  // Without a row, the job is as the worker expects it.
+  const status = row?.its_status ?? 'running'
+  const entries = row?.its_entries ?? Number(requests[0]?.exchange.writes[0]?.knownLength) + 1
+  const written = parseWriteResult(`applied running ${status} ${entries}`)
   return [{ written: [written], taken: [], unreported: [] }]
 }
 

@@ -14,7 +14,16 @@ export interface ScopedExchange {
 }
 
 /** What `holdfast_job_apply_plain` implements. A write with any other field is not plain. */
-const plainFields = new Set(['id', 'lease', 'receipt', 'seen', 'entries', 'attempt', 'move'])
+const plainFields = new Set([
+  'id',
+  'lease',
+  'receipt',
+  'seen',
+  'knownLength',
+  'entries',
+  'attempt',
+  'move',
+])
 
 function isPlain(write: JobWrite): boolean {
   if (write.lease === undefined || write.receipt === undefined) return false
@@ -74,9 +83,9 @@ export function encodeAppend(
   const request = findSingle(requests)
   if (request === undefined || request.exchange.take) return undefined
   const [write] = request.exchange.writes
-  if (write?.entries?.length !== 1 || write.move) return undefined
-  const { id, lease, receipt, seen, entries } = write
-  return toArguments([request.scope, id, lease, receipt, seen, entries[0]?.value])
+  if (write?.entries?.length !== 1 || write.move || write.seen !== undefined) return undefined
+  const { id, lease, receipt, knownLength, entries } = write
+  return toArguments([request.scope, id, lease, receipt, knownLength, entries[0]?.value])
 }
 
 /** The arguments of `holdfast_job_exchange_single`, if it can run this batch. */

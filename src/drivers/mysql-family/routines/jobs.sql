@@ -3128,13 +3128,14 @@ end
 -- for a call grows with the number of parameters and variables, so this is not a case of the next procedure.
 --
 -- If the write would not be `applied`, or its job is locked, has padding or has a row in `holdfast_job_lease`, this
--- changes nothing and selects nothing. The caller then repeats it with `holdfast_job_exchange_batch`.
+-- changes nothing and selects nulls. The caller then repeats it with `holdfast_job_exchange_batch`. A result set costs
+-- as much as a statement, so there is none if the status is `running` and the entry directly follows `in_known_length`.
 create procedure if not exists holdfast_job_append_single(
   in_scope varchar(310) character set utf8mb4 collate utf8mb4_0900_bin,
   in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
   in_lease varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
   in_receipt varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
-  in_seen int,
+  in_known_length int,
   in_entry longtext character set utf8mb4 collate utf8mb4_0900_bin
 ) modifies sql data sql security invoker
 begin
@@ -3157,18 +3158,20 @@ begin
     left join holdfast_job_padding as p force index (primary) on p.job = seq
     left join holdfast_job_lease as l force index (primary) on l.job_scope = in_scope and l.job_id = in_id
     where scope = in_scope and id = in_id and state = 'running' and lease = in_lease and not (receipt <=> in_receipt)
-      and entries = coalesce(in_seen, entries) and p.job is null and l.job_id is null
+      and debounce is null and p.job is null and l.job_id is null
     for update skip locked;
   if its_seq is not null then
     insert into holdfast_job_entry (job, position, value) values (its_seq, its_entries, in_entry);
     update holdfast_job force index (primary)
-      set entries = its_entries, receipt = in_receipt, debounce = null
+      set entries = its_entries, receipt = in_receipt
       where scope = in_scope and id = in_id;
   end if;
   commit;
   set is_committed = true;
   set session innodb_lock_wait_timeout = session_timeout;
-  if its_seq is not null then select its_status, its_entries; end if;
+  if (its_status = 'running' and its_entries = in_known_length + 1) is not true then
+    select its_status, its_entries;
+  end if;
 end
 ;
 
@@ -3198,7 +3201,7 @@ exchange: begin
   declare t bigint default (timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) div 1000);
   declare its_entries, pause_ms bigint;
   declare its_state varchar(100) character set ascii collate ascii_bin;
-  declare has_lease_row, is_paused, is_truncated, is_committed boolean default false;
+  declare has_lease_row, has_waiting, is_paused, is_truncated, is_committed boolean default false;
   declare seqs longtext character set ascii default '';
   declare session_timeout bigint default @@session.innodb_lock_wait_timeout;
   declare exit handler for sqlexception begin
@@ -3241,14 +3244,17 @@ exchange: begin
 
   if in_new_lease is not null then
     set is_paused = null;
-    select paused, if(p.expires > t, p.expires - t, null) into is_paused, pause_ms
+    select paused, if(p.expires > t, p.expires - t, null), exists (
+        select 1 from holdfast_job as j force index (holdfast_job_ready) where j.scope = in_scope and state = 'waiting'
+      )
+      into is_paused, pause_ms, has_waiting
       from holdfast_job_name as n
       left join holdfast_job_pause as p on p.scope = in_scope
       where n.scope = in_scope;
     if is_paused is null then
       signal sqlstate '40001' set mysql_errno = 45001, message_text = 'the store was emptied, restored or failed over';
     end if;
-    if not is_paused and pause_ms is null then
+    if has_waiting and not is_paused and pause_ms is null then
       call holdfast_job_lease_round_robin(
         in_scope, t, in_new_lease, in_ttl_ms, in_pins, in_counted_max, in_room, is_truncated, seqs, in_after,
         in_take_max

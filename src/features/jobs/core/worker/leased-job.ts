@@ -211,6 +211,7 @@ export class LeasedJob implements Claim {
       lease,
       receipt,
       seen,
+      knownLength: this.journalLength,
       clears,
       keepsLater,
       entries,

@@ -103,6 +103,26 @@ export function testMysqlCalls(engine: string, server: { url: string }) {
     expect(handler).not.toHaveBeenCalled()
   })
 
+  test('an append reports the real journal, whatever length its worker knew', async () => {
+    const { node } = nodeOn(engine, server.url)
+    const order = workflow(node, 'order', {})
+    await node.start()
+    const { id } = await order.begin(1)
+    const store = await node.port('jobs')
+    const take = { lease: 'mine', ttlMs: 600_000, after: '', limit: 1 }
+    await store.exchange('order', { writes: [], take })
+    async function append(receipt, knownLength, lease = 'mine') {
+      const write = { id, lease, receipt, knownLength, entries: [{ value: receipt }] }
+      return (await store.exchange('order', { writes: [write] })).written[0]
+    }
+    const applied = { outcome: 'applied', state: 'running', status: 'running' }
+    expect(await append('a', 0)).toEqual({ ...applied, entries: 1 })
+    expect(await append('b', 0)).toEqual({ ...applied, entries: 2 })
+    expect(await append('c', undefined)).toEqual({ ...applied, entries: 3 })
+    expect(await append('c', 3)).toMatchObject({ outcome: 'repeated', entries: 3 })
+    expect(await append('d', 3, 'lost')).toMatchObject({ outcome: 'refused', entries: 3 })
+  })
+
   async function onOneConnection() {
     const pool = createPool({ uri: server.url, connectionLimit: 1 })
     const otherwise = drivers[engine](pool)
