@@ -105,7 +105,7 @@ export function testMysqlCalls(engine: string, server: { url: string }) {
 
   test('an append reports the real journal, whatever length its worker knew', async () => {
     const { node } = nodeOn(engine, server.url)
-    const order = workflow(node, 'order', {})
+    const order = job(node, 'order')
     await node.start()
     const { id } = await order.begin(1)
     const store = await node.port('jobs')
