@@ -1,4 +1,4 @@
-/** Draws the headline ratios as SVG: bars on a logarithmic scale that start at 1, and a mark at each aim. */
+/** Draws the headline ratios as SVG: bars on a logarithmic scale that start at 1. */
 const [width, oneAt, perDoubling, figuresAt, rowHeight] = [900, 620, 44, 850, 20]
 const xOf = (ratio) => Math.round(oneAt + Math.max(-4, Math.min(5, Math.log2(ratio))) * perDoubling)
 
@@ -10,10 +10,7 @@ export function chart(groups, caption) {
     parts.push(
       `<rect x="${x}" y="${y - 4 - height / 2}" width="${length}" height="${height}" fill="${fill}"/>`,
     )
-  text(
-    16,
-    'Speed of Holdfast beside each peer. Bars to the right are faster; a black mark is an aim, and orange misses it.',
-  )
+  text(16, 'Speed of Holdfast beside each peer. Bars to the right are faster.')
   y += rowHeight + 4
   const ticksAt = y + 6
   const ticks = [1 / 8, 1 / 4, 1 / 2, 1, 2, 4, 8, 16]
@@ -22,12 +19,11 @@ export function chart(groups, caption) {
   for (const { title, rows } of groups) {
     y += rowHeight + 6
     text(16, title, ' font-weight="bold"')
-    for (const { label, peer, ratio, aim } of rows) {
+    for (const { label, peer, ratio } of rows) {
       y += rowHeight
       text(28, `${label.replaceAll('`', '')} <tspan fill="#555">(${peer})</tspan>`)
       const length = Math.max(1, Math.abs(xOf(ratio) - oneAt))
-      box(Math.min(oneAt, xOf(ratio)), length, 12, ratio < aim ? '#d9822b' : '#2a7f8e')
-      if (aim !== undefined) box(xOf(aim) - 1, 2, 18, '#111')
+      box(Math.min(oneAt, xOf(ratio)), length, 12, ratio < 1 ? '#d9822b' : '#2a7f8e')
       text(figuresAt, ratio.toFixed(2))
     }
   }

@@ -137,7 +137,7 @@ for (let count = 1; count <= Number(runs); count += 1) {
     try {
       results[group.title] = [...earlier, measureOnQuietHost(node, group)]
       writeFileSync(resultsFile, JSON.stringify(results))
-      console.error(tableOf([summarize(group, results[group.title])]))
+      console.error(tableOf([summarize(group, results[group.title])], { showsAims: true }))
     } catch (error) {
       console.error(error)
       failed.add(group.title)
@@ -152,8 +152,8 @@ const nodeVersion = String(run(node, ['--version'], { stdio: 'pipe' }))
   .trim()
   .slice(1)
 const caption = `Medians of ${runs} runs. Node ${nodeVersion}, ${await serverVersions()}, ${availableParallelism()} cores, load ${load.toFixed(1)} before the run`
-const text = `${tableOf(measured)}\n\n${caption}. Peers: ${versions}.`
-console.log(`\n${text}`)
+const footer = `${caption}. Peers: ${versions}.`
+console.log(`\n${tableOf(measured, { showsAims: true })}\n\n${footer}`)
 if (failed.size > 0) {
   console.error(`These groups failed: ${[...failed].join(', ')}. Add --resume to complete them.`)
   process.exitCode = 1
@@ -161,6 +161,6 @@ if (failed.size > 0) {
   console.error(`The page was not written: the load was above ${loadMax} before the run.`)
   process.exitCode = 1
 } else if (isWhole) {
-  writePage(text)
+  writePage(`${tableOf(measured)}\n\n${footer}`)
   writeFileSync(inRoot('docs/images/benchmarks.svg'), chart(measured, caption))
 }

@@ -33,17 +33,20 @@ export function summarize(group, runs) {
   return { title: group.title, rows }
 }
 
-export function tableOf(measured) {
+/** The manual compares with the peers alone. With `showsAims`, a ratio is bold if it misses its aim. */
+export function tableOf(measured, { showsAims = false } = {}) {
+  const line = (cells, aim) => `| ${(showsAims ? [...cells, aim] : cells).join(' | ')} |`
   const lines = measured.flatMap(({ title, rows }) => [
-    `| **${title}** | | | | | | |`,
+    `| **${title}** |${' |'.repeat(showsAims ? 6 : 5)}`,
     ...rows.map(({ label, ours, peer, theirs, ratio, range, aim }) => {
-      const shown = ratio < (aim ?? 1) ? `**${ratio.toFixed(2)}**` : ratio.toFixed(2)
-      return `| ${label} | ${ours} | ${peer} | ${theirs} | ${shown} | ${range} | ${aim ? Number(aim.toFixed(2)) : ''} |`
+      const least = showsAims ? (aim ?? 1) : 1
+      const shown = ratio < least ? `**${ratio.toFixed(2)}**` : ratio.toFixed(2)
+      return line([label, ours, peer, theirs, shown, range], aim ? Number(aim.toFixed(2)) : '')
     }),
   ])
   return [
-    '| workload | Holdfast | peer | its figure | ratio | range | aim |',
-    '| --- | --: | --- | --: | --: | --: | --: |',
+    line(['workload', 'Holdfast', 'peer', 'its figure', 'ratio', 'range'], 'aim'),
+    line(['---', '--:', '---', '--:', '--:', '--:'], '--:'),
     ...lines,
   ].join('\n')
 }

@@ -210,7 +210,7 @@ export function gateParts(project, failedSeeds, soakMinutes) {
     { name: 'seeds', steps: failedSeeds.map((entry) => regressionStep(project, entry)) },
     { name: 'chaos', steps: chaos },
     { name: 'disturbances', steps: disturbances.map((path) => fileStep(project, path)) },
-    { name: 'engines', steps: fileSteps, concurrency: 2, concurrencyMax: 4 },
+    { name: 'engines', steps: fileSteps, concurrency: 4, concurrencyMax: 6 },
     { name: 'soak', steps: soakSteps, concurrency: soaks.length },
   ]
 }
