@@ -2,9 +2,8 @@
  * Keeps a repair from retrying a failure that the function has handled with a fallback, which would do that work twice. If the
  * function throws its own error, the journal cannot tell a fallback from a `catch` that reports the failure and then throws.
  *
- * A second replay can. It runs no step, and every step, child and sleep succeeds in it. If the function omits work that it has
- * finished, and still throws the same error, then that work was a fallback and no failure has caused the error. A new wait or
- * `flow.begin` ends the replay without a verdict, and the failure is then retried.
+ * A second replay can. It runs no step, and every call succeeds in it, with a made-up result. If the function omits work that it
+ * has finished, and still throws the same error, then that work was a fallback and no failure has caused the error.
  *
  * In this example, `card` has failed and `invoice` has completed. The error at the end has no `cause`:
  *
@@ -119,7 +118,9 @@ async function replayWithoutFailures(
   const probe = await startReplay(run, copy)
   for (let newCalls = 0; ; newCalls++) {
     await probe.catchUp()
-    const call = [...probe.pending].find(({ kind }) => ['step', 'child', 'sleep'].includes(kind))
+    // A wait comes last, because it may be a listener that the other calls leave behind.
+    const pending = [...probe.pending]
+    const call = pending.find(({ plan }) => plan.inboxes === undefined) ?? pending[0]
     if (call === undefined || probe.end || probe.halted || newCalls === newCallsMax) return probe
     succeed(call.key)
   }

@@ -17,6 +17,18 @@ describe.each(['retry', 'resume'])('%s', (command) => {
         .then(() => step('receipt'))
         .catch(() => step('invoice')),
     'a fallback for a child': (step, run) => run().catch(() => step('invoice')),
+    'a fallback for a step and a wait': (step, _, flow) =>
+      step('card')
+        .then(() => flow.waitForSignal('settled'))
+        .catch(() => step('invoice')),
+    'a fallback for a step and a wait for any message': (step, _, flow) =>
+      step('card')
+        .then(() => flow.waitForAny('outcome', { signals: ['settled'] }))
+        .catch(() => step('invoice')),
+    'a fallback for a step and a child with a handle': (step, _, flow, card) =>
+      step('card')
+        .then(() => flow.begin('receipt', card, 0))
+        .catch(() => step('invoice')),
   })) {
     test(`keeps a failure that ${kind} has handled before the function threw`, async (fixture) => {
       const { step, call, down, log } = services('card')
@@ -26,6 +38,8 @@ describe.each(['retry', 'resume'])('%s', (command) => {
         const method = await pay(
           (name) => step(flow, name),
           () => flow.run('card', card, 0),
+          flow,
+          card,
         )
         await step(flow, 'mail')
         if (!down.has('fixed')) throw new RangeError(`cannot format ${method}`)
