@@ -300,6 +300,29 @@ it('passes a 204 with a Content-Length to a client of HTTP/2', async () => {
   expect((await once(stream, 'response'))[0][':status']).toBe(204)
 })
 
+it.each([
+  ['HEAD', 200, '88'],
+  ['GET', 304, '8b'],
+])('accepts a %s with %i that an empty DATA frame ends', async (method, code, encodedCode) => {
+  // Node's server would end the stream with its headers, so these frames are written by hand.
+  const settings = '000000040000000000'
+  const headersWithLength = `000005010400000001${encodedCode}0f0d0134`
+  const emptyData = '000000000100000001'
+  const requestHeaders = /010500000001/
+  const server = createTcpServer((socket) => {
+    socket.on('error', () => {}).write(settings, 'hex')
+    socket.on('data', (bytes) => {
+      if (requestHeaders.test(bytes.toString('hex')))
+        socket.write(headersWithLength + emptyData, 'hex')
+    })
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  const made = await judging([`127.0.0.1:${Object(server.address()).port}`])
+  expect((await fetch(made.url, { method })).status).toBe(code)
+  expect(await made.judged()).toBe('succeeded')
+})
+
 it('checks the health of each route in its own way', async () => {
   const address = await grpcServer({
     [healthCheck]: ({ request }, done) =>

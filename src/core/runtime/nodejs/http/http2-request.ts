@@ -92,10 +92,13 @@ export class Http2Request extends ForwardedRequest {
     isWhole: boolean,
     hasEndStream: () => boolean,
   ): void {
-    const length = Number(headers['content-length'] ?? 0)
+    const status = Number(headers[':status'])
+    // RFC 9110, section 8.6: these give the length of a body that they do not have.
+    const hasNoBody = this.downstream.request.method === 'HEAD' || status === 304
+    const length = hasNoBody ? 0 : Number(headers['content-length'] ?? 0)
     let trailers: IncomingHttpHeaders | undefined
     let sizeBytes = 0
-    this.receive({ status: Number(headers[':status']), headers, isWhole }, stream)
+    this.receive({ status, headers, isWhole }, stream)
     stream.on('trailers', (received) => {
       trailers = received
     })
