@@ -68,7 +68,8 @@ export async function registerInstance(
   requireSegment('service', service)
   requireSegment('instance', instance)
   requireEndpoint(options)
-  let { address, weight, metadata } = options
+  const { address } = options
+  let { weight, metadata } = options
   const value = (): string => encodeEntry({ address, weight, metadata, server })
   const entry = session.register({ prefix: servicePrefix(service), name: instance, value: value() })
 
@@ -93,9 +94,10 @@ export async function registerInstance(
       return entry.isRegistered
     },
     async update(change, updateSignal) {
-      const next = { address, weight, metadata, ...change }
-      requireEndpoint(next)
-      ;({ address, weight, metadata } = next)
+      const { weight: newWeight = weight, metadata: newMetadata = metadata } = change
+      requireEndpoint({ address, weight: newWeight, metadata: newMetadata })
+      weight = newWeight
+      metadata = newMetadata
       entry.change(value())
       await entry.registered(updateSignal)
     },

@@ -7,6 +7,7 @@
  * expiry, and calls `add` if not. For example, a session that expires at 12:00 gets entries that expire at 18:00, and notes
  * 15:00. Its entries are written again only when its own expiry moves past 15:00.
  */
+import { CorruptDataError } from '../../../core/errors/errors.ts'
 import type { RecordStore, StoredRecord } from '../../../core/ports/record-store.ts'
 import { decodeRecord, digest, ownersOf, type SessionRecord } from './session-record.ts'
 
@@ -57,8 +58,9 @@ export function createOwnerIndex(
   async function backfill(records: RecordStore): Promise<void> {
     if ((await records.get(space, backfilledKey)) !== undefined) return
     async function index({ key, value }: StoredRecord): Promise<void> {
-      const record = decodeRecord(`a session of "${name}"`, value)
-      if (record.indexed === undefined) await writeEntries(key, record, ageMaxMs + marginMs)
+      const record = decodeIfIntact(`a session of "${name}"`, value)
+      if (record !== undefined && record.indexed === undefined)
+        await writeEntries(key, record, ageMaxMs + marginMs)
     }
     for await (const page of pages(records, `session:${name}`, '', backfillPageSize))
       await Promise.all(page.map(index))
@@ -93,6 +95,16 @@ export function createOwnerIndex(
       }
       return keys
     },
+  }
+}
+
+/** A damaged session logs nobody in, and its next use reports it. It must not keep others from ending their sessions. */
+function decodeIfIntact(subject: string, text: string): SessionRecord | undefined {
+  try {
+    return decodeRecord(subject, text)
+  } catch (error) {
+    if (error instanceof CorruptDataError) return undefined
+    throw error
   }
 }
 

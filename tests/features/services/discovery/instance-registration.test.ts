@@ -37,6 +37,7 @@ describe('registration', () => {
       })
       await one.update({ weight: 9 })
       await one.update({ metadata: { version: '2' } })
+      await one.update({ weight: undefined, metadata: undefined })
       await pass(2_000)
       const [endpoint] = orders.endpoints()
       expect(endpoint).toMatchObject({ id: one.id, weight: 9, metadata: { version: '2' } })

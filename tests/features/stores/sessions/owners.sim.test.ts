@@ -71,6 +71,7 @@ it(
     })
     const logins = sessions(node, 'logins', options)
     for (let device = 0; device < 60; device++) await old.create({ user: 'ann', device })
+    await records.put({ space: 'session:logins', key: 'damaged', value: '{', expected: 'absent' })
     const listed = await logins.list('ann')
     expect(listed).toHaveLength(60)
     expect(await logins.end('ann', listed[0].identifier)).toBe(true)
