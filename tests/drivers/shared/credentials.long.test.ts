@@ -59,7 +59,8 @@ async function expectMutualTls(driver: DriverWith): Promise<void> {
   const strangers = [{ ca: good.ca }, { ...foreign, ca: good.ca }].map(async (tls) =>
     expect((await open(driver({ tls }))).records.put(record)).rejects.toSatisfy(isHoldfastError),
   )
-  const unverified = { ...good, ca: foreign.ca, rejectUnauthorized: false }
+  // What a function returns is not checked for unknown options, but none of them is passed on.
+  const unverified = () => ({ ...good, ca: foreign.ca, rejectUnauthorized: false })
   await Promise.all([
     ...strangers,
     expectFailure(driver({ tls: unverified }), 'unavailable', /expected one signed by tls.ca/),

@@ -1,11 +1,11 @@
 /** What the scripts of release 0.3 have left in Redis. */
-import { join } from 'node:path'
 import { Redis } from 'ioredis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { redis } from '../../../src/api/drivers/redis.ts'
 import { silentObserver } from '../../../src/api/observability.ts'
 import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import { engineSuiteWith, redisServer } from '../../../src/api/testing/engines.ts'
+import { importEntry } from '../entry-point.mjs'
 import { builtRelease, releases } from '../stores.mjs'
 
 const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
@@ -14,7 +14,7 @@ const end = (inMs: number) => ({ to: 'end', inMs, status: 'failed', result: '' }
 const tags = { customer: 'c/7 "ä😀"', 0: '1' }
 
 async function openBoth() {
-  const released = await import(join(builtRelease(releases['0.3']), 'dist/api/drivers/redis.js'))
+  const released = await importEntry(builtRelease(releases['0.3']), 'drivers/redis')
   const [server, runtime] = [await redisServer(), nodeRuntime()]
   const admin = new Redis(server.url)
   onTestFinished(async () => {

@@ -247,7 +247,7 @@ it(
     await node.start()
     await expect(jobs.run(jsonLines('/bad', { splitBytes: 12 }))).rejects.toMatchObject({
       code: 'invalid-argument',
-      message: expect.stringContaining('/bad:3: features[1] is "7 kg"'),
+      message: expect.stringContaining('/bad:3: features[1] is a string'),
     })
     const model = await jobs.run(jsonLines('/bad', { skipMax: 2 }))
     expect(model).toMatchObject({ records: 3, skipped: 2, rounds: 2, converged: false })
