@@ -62,7 +62,9 @@ engineSuiteWith(describe)('dubbo', 'Dubbo', () => {
     const proto = 'inventory.v1.proto'
     writeFileSync(recipe.path(proto), await (await fetch(`http://${address}/${proto}`)).text())
     const java = await compile(recipe, proto, 'Inventory.java', ['DubboConsumer.java'])
-    const { stdout } = await run('java', [...java, 'DubboConsumer', address], { timeout: 240_000 })
+    // Dubbo replaces 127.0.0.1 with the address of a network interface, but leaves a name alone.
+    const target = address.replace('127.0.0.1', 'gateway.localhost')
+    const { stdout } = await run('java', [...java, 'DubboConsumer', target], { timeout: 240_000 })
     expect(stdout).toMatch(/^left: 7$/m)
     expect(stdout).toMatch(/^failed: .*FAILED_PRECONDITION.*only 10 of soap/m)
   }, 600_000)

@@ -63,7 +63,7 @@ export async function compileJava(engine: EngineName, folder: string, sources: r
   await run('javac', [...flags, ...classPath, '-d', folder, ...sources])
   // With this file, the JVM asks no DNS server, and takes loopback for its own address.
   const hosts = join(folder, 'hosts')
-  writeFileSync(hosts, `127.0.0.1 localhost loopback.test ${hostname()}\n`)
+  writeFileSync(hosts, `127.0.0.1 localhost gateway.localhost loopback.test ${hostname()}\n`)
   return [
     '-Xmx384m',
     '-XX:+UseSerialGC',
