@@ -61,6 +61,12 @@ export class LostWaits {
     return this.#verdicts.get(call)?.turn === matcher.turn || kinds.includes('step')
   }
 
+  /** Whether the graph of promises alone shows that the wait has lost a race. */
+  isPlainLoser(call: Call): boolean {
+    const { subscribers } = this.#replay
+    return subscribers.hasRaced && subscribers.isLost(call)
+  }
+
   /** Whether its message would only give a value to the loser of a race. */
   isBehindLoser(call: Call): boolean {
     const wrapper = this.#verdicts.get(call)?.wrapper

@@ -10,6 +10,15 @@ import type { StepAttempt } from './step-attempt.ts'
 
 /** A step that runs for longer gets a `started` entry, if it has none, so that `find` shows it. */
 const announceAfterMs = 1_000
+/** How long a result waits for the messages ahead of it, because they may never stop coming. */
+const messagesFirstMs = 500
+
+/** A step that has ended, and waits in `deliverMessages`. */
+interface HeldResult {
+  /** Set once the journal has been read for it. */
+  untilMs?: number
+  release(): void
+}
 
 export class Activities {
   /** Calls that must be left alone: their activity is running, or its entry is not stored yet. */
@@ -21,6 +30,7 @@ export class Activities {
   #finished: Call[] = []
   /** Oldest first. */
   readonly #unannounced = new Set<StepAttempt>()
+  readonly #held = new Set<HeldResult>()
   #failure: { readonly thrown: unknown } | undefined
   #abandoning:
     | {
@@ -48,7 +58,7 @@ export class Activities {
   startAttempt(attempt: StepAttempt): void {
     if (!attempt.isAnnounced) this.#unannounced.add(attempt)
     this.busy.set(attempt.call, attempt)
-    this.#wakeWhenSettled([attempt.call], attempt.run())
+    this.#wakeWhenSettled([attempt.call], attempt.run(this.#deliverMessages))
   }
 
   track(calls: readonly Call[], work: (calls: readonly Call[]) => Promise<unknown>): void {
@@ -61,6 +71,36 @@ export class Activities {
 
   abortAll(reason: Error): void {
     for (const attempt of this.busy.values()) attempt?.abort(reason)
+    for (const held of this.#held) held.release()
+  }
+
+  /**
+   * Resolves when the waits have had the messages that are stored now. The function gets results in the order of the journal,
+   * so a step's result would otherwise overtake a signal that was sent while the step ran.
+   */
+  readonly #deliverMessages = (): Promise<void> =>
+    new Promise((resolve) => {
+      const held: HeldResult = {
+        release: () => {
+          this.#held.delete(held)
+          resolve()
+        },
+      }
+      this.#held.add(held)
+      this.wake()
+    })
+
+  async #readForHeldResults(): Promise<void> {
+    const { clock } = this.#context.node.runtime
+    const unread = [...this.#held].filter(({ untilMs }) => untilMs === undefined)
+    if (unread.length > 0) await this.#journal.read()
+    for (const held of unread) held.untilMs = clock.monotonicMs() + messagesFirstMs
+  }
+
+  /** Releases the results whose wait ends by this monotonic time. */
+  #releaseHeldResults(atMs: number): void {
+    for (const { untilMs, release } of this.#held)
+      if (untilMs !== undefined && untilMs <= atMs) release()
   }
 
   /** Stops waiting at `atMs` for the current attempts that are still running then. Their code may continue. */
@@ -78,6 +118,10 @@ export class Activities {
     this.#finished = []
     this.#isWoken = false
     if (!this.#journal.isCurrent || this.#hasProgress) await this.#journal.sync()
+    if (this.#held.size > 0) {
+      this.#releaseHeldResults(this.#context.node.runtime.clock.monotonicMs())
+      await this.#readForHeldResults()
+    }
     for (const call of finished) {
       const attempt = this.busy.get(call)
       this.busy.delete(call)
@@ -92,6 +136,8 @@ export class Activities {
   async waitForChange(untilMs: number): Promise<void> {
     const { deadlines, node } = this.#context
     const { clock } = node.runtime
+    // The function has seen the whole history, and no wait can take another message.
+    this.#releaseHeldResults(Number.POSITIVE_INFINITY)
     const nowMs = clock.wallMs()
     const dueMs = Math.min(
       untilMs,

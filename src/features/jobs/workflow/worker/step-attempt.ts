@@ -92,6 +92,7 @@ export class StepAttempt {
   readonly #context: RunContext
   readonly #replay: Replay
   readonly #host: ExecutionHost
+  readonly #waits: Execution['waits']
   readonly #journal: Journal
   readonly #record: CallRecord | undefined
   readonly #stepContext: StepContext
@@ -107,7 +108,7 @@ export class StepAttempt {
 
   constructor(
     context: RunContext,
-    { replay, host }: Execution,
+    { replay, host, waits }: Execution,
     journal: Journal,
     call: Call,
     isUndo: boolean,
@@ -120,6 +121,7 @@ export class StepAttempt {
     this.#context = context
     this.#replay = replay
     this.#host = host
+    this.#waits = waits
     this.#journal = journal
     this.#record = history.records.get(this.key)
     this.isAnnounced = this.#record !== undefined && this.#record.dueAtMs === undefined
@@ -173,15 +175,19 @@ export class StepAttempt {
     node.runtime.probe.note('workflowStep', this.isUndo ? { ...data, compensation: true } : data)
   }
 
-  /** Resolves when its entry has been added to the journal. */
-  run(): Promise<void> {
+  /**
+   * Resolves when its entry has been added to the journal.
+   * @param deliverMessages is awaited before that, if a wait could take a message.
+   */
+  run(deliverMessages: () => Promise<void>): Promise<void> {
     const { node, about } = this.#context
     const { workflow, id } = about
     const { call } = this
     const attributes = { workflow, id, step: call.name, attempt: this.#stepContext.attempt }
     // The names of steps can come from data, so they are not part of the span's name.
     const spanName = `${this.isUndo ? 'compensate' : 'step'} ${workflow}`
-    const run = () => node.observer.span(spanName, { attributes }, (span) => this.#run(span))
+    const run = () =>
+      node.observer.span(spanName, { attributes }, (span) => this.#run(span, deliverMessages))
     const { inContext } = call
     if (inContext === undefined) return run()
     return new Promise((resolve, reject) =>
@@ -192,7 +198,7 @@ export class StepAttempt {
     )
   }
 
-  async #run(span: Span): Promise<void> {
+  async #run(span: Span, deliverMessages: () => Promise<void>): Promise<void> {
     const { node, about } = this.#context
     const { clock } = node.runtime
     const fromMs = clock.monotonicMs()
@@ -207,6 +213,7 @@ export class StepAttempt {
     this.#isOver = true
     this.notifyProbe('ran')
     node.observer.measure('workflowStepMs', clock.monotonicMs() - fromMs, { name: about.workflow })
+    if (this.#abortReason === undefined && this.#waits.expectsMessages) await deliverMessages()
     if (this.#context.claim.stopReason !== undefined) return
     failure ??= this.#emitFailure ?? this.#recordSuccess(result)
     if (failure === undefined) return

@@ -53,6 +53,12 @@ export class Waits {
     return this.#earliestMs
   }
 
+  /** Whether a wait could take a message now. */
+  get expectsMessages(): boolean {
+    for (const call of this.#messageWaits) if (!this.#lost.isPlainLoser(call)) return true
+    return false
+  }
+
   /** Recomputes the exact earliest due time, by scanning all timers. */
   nextDueMs(): number {
     this.#earliestMs = Number.POSITIVE_INFINITY
