@@ -12,6 +12,7 @@
  */
 
 import { errorFields } from '../../../../core/errors/describe-error.ts'
+import { CancelledError } from '../../../../core/errors/errors.ts'
 import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import { isRefusedValue } from '../../../../core/primitives/calls/batcher.ts'
 import {
@@ -114,7 +115,7 @@ export class JobExecutor {
   }
 
   /** @param sentAtMs when the take was sent. */
-  add(job: StoredJob, sentAtMs: number, isUncounted: boolean): void {
+  add(job: StoredJob, sentAtMs: number, isUncounted: boolean): LeasedJob {
     const leased = new LeasedJob(this.#holder, job, this.#options)
     const { poller } = this.#client.internals
     this.#leased.set(leased, poller.markLeased(job.id))
@@ -128,6 +129,12 @@ export class JobExecutor {
     // An earlier crash is recorded before the quotas are asked, because a release would overwrite its trace.
     if (start.turn === undefined || this.#mayHaveRun(leased)) this.#schedule(run)
     else this.#decide(start, start.turn, run)
+    return leased
+  }
+
+  /** Releases a leased job for which the worker has no slot, without running it or counting its attempt. */
+  giveBack(job: StoredJob, sentAtMs: number): void {
+    this.add(job, sentAtMs, false).stop(new CancelledError('the worker has no free slot'))
   }
 
   drain(): void {

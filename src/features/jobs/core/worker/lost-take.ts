@@ -4,8 +4,11 @@
 import type { JobListing, JobPage, JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
 import { type RetryOptions, retryUntilDone } from '../../../../core/runtime/lifecycle/retry-loop.ts'
+import { sleep } from '../../../../core/runtime/sleep.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
 import { hasLostLease } from './lease-format.ts'
+
+const lateAddPollMs = 250
 
 export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'signal'> {
   readonly lease: string
@@ -49,6 +52,32 @@ export async function recoverLostTake(
   }
   if (isUncounted) return jobs.map((job) => ({ ...job, attempt: job.attempt + 1 }))
   return Promise.all(jobs.map((job) => asTaken(job, options)))
+}
+
+/**
+ * The request of an eager start can reach the store after its connection was lost, and so after `recoverLostTake`. This watches
+ * for its job for as long as a lease lasts. It never rejects.
+ * @returns the job, if it has appeared under that lease.
+ */
+export async function findLateAdd(
+  client: JobClient,
+  store: JobStore,
+  options: WorkerOptions,
+  { lease, sentAtMs, id, outage, backoff, signal }: LostTake & { readonly id: string },
+): Promise<StoredJob | undefined> {
+  const { node, name } = client.options
+  const { runtime } = node
+  const retry = { outage, backoff, signal, stream: 'job-worker' }
+  try {
+    while (runtime.clock.monotonicMs() - sentAtMs < options.ttlMs) {
+      await sleep(runtime.timers, lateAddPollMs, { signal, background: true })
+      const [job] = await retryUntilDone(runtime, retry, () => store.get(name, [id]))
+      if (job !== undefined) return job.lease === lease ? await asTaken(job, options) : undefined
+    }
+  } catch {
+    // The worker has stopped, or the failure has been reported as an outage.
+  }
+  return undefined
 }
 
 /**

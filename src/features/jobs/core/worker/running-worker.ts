@@ -25,7 +25,7 @@ import { JobExecutor } from './executor.ts'
 import { FetchPlanner, type FetchRequest, retryMaxMs } from './fetch-planner.ts'
 import { countsNoAttempt, hasLostLease } from './lease-format.ts'
 import { getLiveLimits } from './live-limits.ts'
-import { type LostTake, recoverLostTake } from './lost-take.ts'
+import { findLateAdd, type LostTake, recoverLostTake } from './lost-take.ts'
 import type { OutgoingWrites } from './result-writer.ts'
 import { type SharedSlots, shareSlots } from './shared-slots.ts'
 
@@ -223,7 +223,13 @@ export class RunningWorker implements DispatchedWorker, EagerWorker {
       })
     return {
       terms,
-      onResponse: (taken) => endOffer(() => taken && this.executor.add(taken, sentAtMs, false)),
+      onResponse: (taken) =>
+        endOffer(() => {
+          if (taken === undefined) return
+          // The concurrency may have been lowered meanwhile.
+          if (this.#freeSlots(0) > 0) this.executor.add(taken, sentAtMs, false)
+          else this.executor.giveBack(taken, sentAtMs)
+        }),
       onError: (error) =>
         endOffer(() => {
           if (outcomeOf(error) === 'unknown') this.#recoverSoon(terms, sentAtMs, id)
@@ -320,6 +326,9 @@ export class RunningWorker implements DispatchedWorker, EagerWorker {
       for (const job of jobs) this.executor.add(job, sentAtMs, isUncounted)
       this.#recoveries -= 1
       this.#onChange()
+      if (id === undefined || jobs.length > 0) return
+      const late = await findLateAdd(this.#client, this.#store, this.#options, { ...lost, id })
+      if (late !== undefined && !signal.aborted) this.executor.giveBack(late, sentAtMs)
     })
   }
 }

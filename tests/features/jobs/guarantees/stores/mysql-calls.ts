@@ -84,6 +84,51 @@ export function testMysqlCalls(engine: string, server: { url: string }) {
     expect(await order.wait(started[0])).toMatchObject({ status: 'completed', result: 1 })
   })
 
+  test('an eager start that commits after its connection was lost is no crash', async () => {
+    const { node } = nodeOn(engine, server.url)
+    const mail = job(node, 'mail')
+    mail.consume((_, { attempt }) => attempt, { crashesMax: 0, ttlMs: 600_000 })
+    await node.start()
+    const store = await node.port('jobs')
+    const { batch, get } = store
+    const { addAndTake } = batch
+    const lost: string[] = []
+    let commit = () => {}
+    batch.addAndTake = async (named, terms) => {
+      lost.push(named.job.id)
+      commit = () => addAndTake(named, terms)
+      throw new OutcomeUnknownError('the connection was lost')
+    }
+    const searched = latch()
+    store.get = async (name, ids, ...rest) => {
+      const jobs = await get(name, ids, ...rest)
+      if (ids.includes(lost[0])) searched.open()
+      return jobs
+    }
+    await untilEager(lost, () => mail.run(1).catch(() => {}))
+    await searched.opened
+    await commit()
+    await expect.poll(() => mail.find(lost[0])).toMatchObject({ status: 'completed', result: 1 })
+  })
+
+  test('a worker that is resized to 0 during an eager start gives the job back', async () => {
+    const { node } = nodeOn(engine, server.url)
+    const mail = job(node, 'mail')
+    const handler = vi.fn()
+    const worker = mail.consume(handler)
+    await node.start()
+    const started = await onEagerStart(node, () => {
+      handler.mockClear()
+      worker.resize(0)
+    })
+    await untilEager(started, async () => {
+      const { id } = await mail.begin(1)
+      if (started.length === 0) await mail.wait(id)
+    })
+    await expect.poll(() => mail.find(started[0])).toMatchObject({ status: 'waiting', attempt: 0 })
+    expect(handler).not.toHaveBeenCalled()
+  })
+
   test('a worker that stops during an eager start gives the job back', async () => {
     const { node } = nodeOn(engine, server.url)
     const mail = job(node, 'mail')
