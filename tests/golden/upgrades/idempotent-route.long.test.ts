@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { Hono } from 'hono'
 import { expect, it, onTestFinished } from 'vitest'
+import { entryPoint } from '../entry-point.mjs'
 import { builtRelease, newStore, previousRelease, project, releases } from '../stores.mjs'
 
 const patiently = { timeout: 900_000 }
@@ -12,9 +13,9 @@ async function newRoute() {
   onTestFinished(store.stop)
   let runs = 0
   return (build: string, whileRunning = async () => {}) => {
-    const load = (path) => createRequire(import.meta.url)(join(build, 'dist', path, 'index.js'))
+    const load = (path) => createRequire(import.meta.url)(entryPoint(build, path))
     const otherwise = load('drivers/sqlite').sqlite(join(store.address.folder, 'web.db'))
-    const node = load('.').holdfast({ namespace: 'web', otherwise, observe: [] })
+    const node = load('').holdfast({ namespace: 'web', otherwise, observe: [] })
     onTestFinished(() => node.stop())
     const charges = load('transactions').idempotency(node, 'charges', { ttlMs: 60_000 })
     const app = new Hono().post(load('adapters/hono').idempotent(charges), async (c) => {

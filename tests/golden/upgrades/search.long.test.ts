@@ -4,7 +4,6 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import { root } from '../../docs/samples.ts'
 import { importOfEntries } from '../entry-point.mjs'
@@ -38,9 +37,9 @@ it('an index that later releases continue ranks as one that 0.2 wrote alone', {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-search-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const builds = {
-    old: pathToFileURL(builtRelease(releases['0.2'])),
-    previous: pathToFileURL(builtRelease(previousRelease)),
-    new: pathToFileURL(root),
+    old: builtRelease(releases['0.2']),
+    previous: builtRelease(previousRelease),
+    new: root,
   }
   function run(file: string, steps: readonly unknown[][]): unknown[][] {
     const given = JSON.stringify([join(folder, file), builds, steps])

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 
-const program = `const { stopRequested } = await import('./dist/cli/stop-request.js')
+const program = `const { stopRequested } = await import('./dist/tools/cli/stop-request.js')
   const alive = setInterval(() => {}, 1000)
   const requested = stopRequested()
   console.log('up')
