@@ -30,9 +30,10 @@ const files = {
   },
 }
 
+/** A prepared statement keeps the file open until it is collected, so only a `SELECT` gets one. */
 function inFile({ address }, sql) {
   const database = new DatabaseSync(join(address.folder, 'holdfast.db'))
-  const rows = database.prepare(sql).all()
+  const rows = sql.startsWith('SELECT') ? database.prepare(sql).all() : database.exec(sql)
   database.close()
   return rows
 }
