@@ -28,7 +28,14 @@ const modules = {
     '0.6/compute-kinds.mjs',
     '0.6/shard-kinds.mjs',
   ],
-  0.7: ['0.7/exclusive-kinds.mjs'],
+  0.7: [
+    '0.7/exclusive-kinds.mjs',
+    '0.7/typed-kinds.mjs',
+    '0.7/message-kinds.mjs',
+    '0.7/job-kinds.mjs',
+    '0.7/transaction-kinds.mjs',
+    '0.7/engine-kinds.mjs',
+  ],
 }
 
 /** @returns whether `release` is `first` or a later one. Without a release it is today's build. */
