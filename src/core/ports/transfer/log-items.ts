@@ -12,6 +12,8 @@ export type LogItem = LogHeadItem | PartitionItem | LogEntryItem | CheckpointIte
 
 export interface LogHeadItem extends TransferItem, LogShape {
   readonly type: 'log'
+  /** The groups whose unread entries the retention spares, sorted. */
+  readonly holders: readonly string[]
 }
 
 export interface PartitionItem extends TransferItem {

@@ -56,6 +56,10 @@ export function mysqlLogTransfer(context: MysqlTransferContext): Collection<LogI
         retainMs,
         lengthMax,
       ]),
+    async addHolder(log, name) {
+      const { id } = await readOwnerRow(tables, 'log', log)
+      await write(groupsStatement, -id, JSON.stringify([{ name }]))
+    },
     async add(log, { partition, entries, last, checkpoints }) {
       const { id } = await readOwnerRow(tables, 'log', log)
       for (const packet of splitIntoPackets(entries)) {

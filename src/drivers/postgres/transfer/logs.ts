@@ -53,6 +53,9 @@ update holdfast_log set server_start = null, history = null,
   xid_offset = floor(extract(epoch from clock_timestamp()) * 1000000) - pg_snapshot_xmin(pg_current_snapshot())::text::bigint
 where name = $1::text`
 
+const holderStatement =
+  'insert into holdfast_log_group (log, name) values ($1::int, $2::text) on conflict do nothing'
+
 const removedStatement = `
 insert into holdfast_log_partition (log, partition, removed_xid, removed_number)
 values ($1::int, $2::int, $3::text::xid8, $4::text::bigint)
@@ -85,6 +88,10 @@ export function postgresLogTransfer(context: PostgresTransferContext): Collectio
     async create(log, shape) {
       await postgresLogNames(connection, namespace).declare(log, shape)
       await connection.query(offsetStatement, [`${namespace}:${log}`])
+    },
+    async addHolder(log, group) {
+      const { id } = await readOwnerRow(tables, 'log', log)
+      await connection.query(holderStatement, [-id, group])
     },
     async add(log, { partition, start, entries, checkpoints }) {
       const { id } = await readOwnerRow(tables, 'log', log)

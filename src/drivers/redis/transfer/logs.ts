@@ -14,6 +14,7 @@ import { pageCountMax, pageSizeMax } from '../../shared/transfer/message-tables.
 import { formatPosition, parsePosition, toStreamId } from '../logs/entries.ts'
 import { startPosition } from '../logs/groups.ts'
 import { redisLogKeys } from '../logs/keys.ts'
+import { holdersScript, setHolderScript } from '../logs/scripts.ts'
 import { encodeMessage } from '../queue/message.ts'
 import type { RedisTransferContext } from './context.ts'
 import { parseEntry, scanKeySuffixes } from './messages.ts'
@@ -88,6 +89,10 @@ export function redisLogTransfer(context: RedisTransferContext): Collection<LogI
       return [...new Set(names)].sort()
     },
     shape: keys.readShape,
+    async holders(log) {
+      const fields = (await script(holdersScript, [keys.key(log, 'holders')], [])) as string[]
+      return fields.filter((_, index) => index % 2 === 0)
+    },
     async removed(log, partition) {
       const number = Number(
         await script(removedScript, await partitionKeys(log, partition), [partition]),
@@ -120,6 +125,7 @@ export function redisLogTransfer(context: RedisTransferContext): Collection<LogI
   const writer: LogWriter = {
     create: (log, { partitions, retainMs, lengthMax }) =>
       keys.declare(log, { partitions, retainMs, lengthMax }),
+    addHolder: (log, group) => script(setHolderScript, [keys.key(log, 'holders')], [group, 1]),
     async add(log, { partition, entries, last, checkpoints }) {
       scanned = undefined
       const values = entries.flatMap((entry) => [

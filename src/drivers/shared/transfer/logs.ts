@@ -41,6 +41,8 @@ export interface GroupCheckpoint {
 export interface LogReader {
   names(): Promise<readonly string[]>
   shape(log: string): Promise<LogShape>
+  /** The groups whose unread entries the retention spares. */
+  holders(log: string): Promise<readonly string[]>
   /** The last entry that was removed. */
   removed(log: string, partition: number): Promise<Position | undefined>
   /** The checkpoints of every group. */
@@ -62,6 +64,7 @@ export interface PartitionPage {
 /** Each call is safe to repeat. */
 export interface LogWriter {
   create(log: string, shape: LogShape): Promise<unknown>
+  addHolder(log: string, group: string): Promise<unknown>
   add(log: string, page: PartitionPage): Promise<unknown>
 }
 
@@ -84,14 +87,18 @@ export function logCollection(
       if (after === undefined) {
         const shape = await reader.shape(log)
         const cursor: Cursor = { partitions: shape.partitions, partition: 0 }
-        return { items: [{ type: 'log', ...shape }], next: JSON.stringify(cursor) }
+        const holders = (await reader.holders(log)).toSorted()
+        return { items: [{ type: 'log', ...shape, holders }], next: JSON.stringify(cursor) }
       }
       const { items, next } = await readPartition(format, reader, log, JSON.parse(after) as Cursor)
       return next.partition < next.partitions ? { items, next: JSON.stringify(next) } : { items }
     },
     async write(log, items, state) {
       const [first] = items
-      if (first?.type === 'log') await writer.create(log, first)
+      if (first?.type === 'log') {
+        await writer.create(log, first)
+        for (const group of first.holders) await writer.addHolder(log, group)
+      }
       if (first === undefined || first.type === 'log') return state
       const entry = items.find((item) => item.type === 'entry')
       const start =

@@ -181,6 +181,9 @@ export function sqlQueueReader(tables: MessageTables, queries: QueueQueries): Qu
   }
 }
 
+/** A holder has a row under the negated id of its log. */
+const holdersQuery = 'select name from holdfast_log_group where log = ?'
+
 export function sqlLogReader(tables: MessageTables, queries: LogQueries): LogReader {
   const readId = async (log: string) => (await readOwnerRow(tables, 'log', log)).id
   const positionOf = (row: Row | undefined): Position | undefined =>
@@ -194,6 +197,10 @@ export function sqlLogReader(tables: MessageTables, queries: LogQueries): LogRea
         retainMs: Number(row.retain_ms),
         lengthMax: Number(row.length_max),
       }
+    },
+    async holders(log) {
+      const rows = await tables.query(holdersQuery, [-(await readId(log))])
+      return rows.map(({ name }) => String(name))
     },
     removed: async (log, partition) =>
       positionOf((await tables.query(queries.removed, [await readId(log), partition]))[0]),

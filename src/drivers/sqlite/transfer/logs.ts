@@ -10,6 +10,7 @@ import {
   readOwnerRow,
   sqlLogReader,
 } from '../../shared/transfer/message-tables.ts'
+import { holderStatement } from '../logs/group-statements.ts'
 import { sqliteLogNames } from '../logs/names.ts'
 import type { SqliteTransferContext } from './context.ts'
 import { messageTables, replaceRows } from './messages.ts'
@@ -46,6 +47,10 @@ export function sqliteLogTransfer(context: SqliteTransferContext): Collection<Lo
   const tables = messageTables(context)
   const writer: LogWriter = {
     create: sqliteLogNames(file, namespace, 'full').declare,
+    async addHolder(log, group) {
+      const { id } = await readOwnerRow(tables, 'log', log)
+      await file.run({ statements: [holderStatement(id, group, true)] })
+    },
     async add(log, { partition, start, entries, last, checkpoints }) {
       const { id } = await readOwnerRow(tables, 'log', log)
       const beforeFirst = start && Number(start.position) - Number(start.hasRemoved)

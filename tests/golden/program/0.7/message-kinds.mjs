@@ -230,12 +230,10 @@ const order = {
 }
 
 // The reader joins its group only after a sweep, so the writer's registration must have kept the messages.
-// A move does not copy that registration.
 const retention = {
   'groups that keep their unread messages': {
     ...consumedByWriter,
     not: withoutHolders,
-    isLeftByMove: true,
     expected: { behind: 'clicks.billing', first: 'unread' },
     define(context) {
       const { clicks, findBehind } = briefTopic(context, 'unread')
@@ -261,7 +259,6 @@ const retention = {
     needs: ['logs', 'records', 'leases'],
     isWrittenFirst: true,
     not: withoutHolders,
-    isLeftByMove: true,
     expected: { behind: 'clicks.aggregation/visits', count: 2 },
     define(context) {
       const { node, clicks, findBehind } = briefTopic(context, 'uncounted')

@@ -54,6 +54,32 @@ async function fill({ node, newNode }: Side) {
 }
 
 export function logCases(from: Server, to: Server, records: Server): void {
+  test('a group that held its unread entries still holds them', async () => {
+    const [source, target] = [await sideOf(from), await sideOf(to)]
+    const logs = await source.node.port('logs')
+    await logs.declare(name, { partitions: 1 })
+    for (const [group, keepUnread] of Object.entries({ holder: true, other: false })) {
+      let isJoined = false
+      const member = logs.join(name, group, { ttlMs: 30_000, keepUnread }, async ({ revoked }) => {
+        isJoined = true
+        await new Promise((resolve) => revoked.addEventListener('abort', resolve))
+      })
+      await until(() => isJoined)
+      await member.leave()
+    }
+    await logs.append(name, entryOf('unread'))
+    await move(source, target)
+
+    const moved = await target.node.port('logs')
+    const behind = new Set()
+    moved.onBacklog(name, ({ group }) => void behind.add(group))
+    await moved.declare(name, { retainMs: 1_000 })
+    await setTimeout(1_100)
+    await until(async () => (await moved.append(name, entryOf('later'))) && behind.size > 0)
+    expect([...behind]).toEqual(['holder'])
+    expect(idsOf(await moved.read(name, 0, 'oldest', { limit: 1 }))).toBe('unread')
+  })
+
   test('each group goes on where it was, and stored positions are never misread', async () => {
     const [source, target] = [await sideOf(from), await sideOf(to)]
     const { partition, positions, entries } = await fill(source)
