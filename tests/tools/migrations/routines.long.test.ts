@@ -115,6 +115,15 @@ async function fill(store, webhookPort: number) {
   return { facts, writtenAtMs: Date.now() }
 }
 
+/** The previous release cannot read the snapshot of a `Set`, so it replays the events. */
+const expectedByPrevious = (facts) => ({
+  ...expectedOf(facts),
+  'snapshots with the version of their events, and a codec': ['read'],
+})
+
+/** In a store that lacks its routines, the previous release runs its baseline again, which empties the list of migrations. */
+const forgottenByPrevious = ['stores/queue-digests']
+
 /** Opens the ports of a build on a database. */
 async function openNode(build: string, engine, url: string, options?) {
   const { holdfast } = await importEntry(build, '')
@@ -183,7 +192,7 @@ for (const engine of engines) {
         expect({ ...after, routines: [] }).toEqual({ ...expected, routines: [] })
         // A function with a fixed name is in both, and must end as in a new store.
         const routines = new Map(
-          [...expected.routines, ...before.routines].map((one) => [one.name, one]),
+          [...before.routines, ...expected.routines].map((one) => [one.name, one]),
         )
         expect(new Map(after.routines.map((one) => [one.name, one]))).toEqual(routines)
         expect(await pendingMigrations(driver)).toEqual([])
@@ -199,7 +208,7 @@ for (const engine of engines) {
         output: 'up to date\n',
       })
       expect(await runProgram(previous(), 'read', store, written)).toEqual(
-        expectedOf(written.facts),
+        expectedByPrevious(written.facts),
       )
     })
 
@@ -207,10 +216,10 @@ for (const engine of engines) {
       const store = await emptyStore(engine)
       const written = await fill(store, webhookPort)
       expect(await runProgram(previous(), 'read', store, written)).toEqual(
-        expectedOf(written.facts),
+        expectedByPrevious(written.facts),
       )
       const pending = await pendingMigrations(driverAt(engine, store.address.url), { tables: [] })
-      expect(pending.filter((name) => /^(stores|jobs)\//.test(name))).toEqual([])
+      expect(pending.filter((name) => /^(stores|jobs)\//.test(name))).toEqual(forgottenByPrevious)
     })
 
     test.each(['new', ...versions.slice(0, -1)])(
@@ -231,6 +240,9 @@ for (const engine of engines) {
         migrateWith(previous(), own.url)
         const namesIn = async (one) => (await describeStore(one)).routines.map(({ name }) => name)
         expect(await namesIn(store)).toEqual(expect.arrayContaining(await namesIn(own)))
+        const pending = await pendingMigrations(driverAt(engine, url))
+        expect(pending).toEqual(version === 'new' ? forgottenByPrevious : [])
+        await migrate(driverAt(engine, url))
         expect(await pendingMigrations(driverAt(engine, url))).toEqual([])
       },
     )
