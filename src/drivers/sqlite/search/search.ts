@@ -167,10 +167,11 @@ function sqliteShard(
     return results[0]?.rows as readonly Row[]
   }
   const shardRow = `holdfast_search_shard WHERE id = '${id}'`
+  // The result of a subquery is plain text, so it needs `json()`.
   const statisticsSql = `
-    SELECT json_array(documents, length, (SELECT json_group_array(coalesce(
+    SELECT json_array(documents, length, json((SELECT json_group_array(coalesce(
       (SELECT sum(documents) FROM ${table}_word WHERE word BETWEEN value ->> 0 AND value ->> 1), 0))
-      FROM json_each(?1))) AS json FROM ${shardRow}`
+      FROM json_each(?1)))) AS json FROM ${shardRow}`
   const scanSql = `SELECT id, version, body FROM ${table} WHERE id > ?1 ORDER BY id LIMIT ?2 + 0`
   const fetchSql = `
     SELECT d.id, version, body FROM json_each(?1) CROSS JOIN ${table} d ON d.id = value WHERE body <> ''`
