@@ -20,7 +20,6 @@ const shopExternals = [
   'ioredis',
   'kysely',
   'prom-client',
-  '@photostructure/sqlite',
 ]
 
 const browserSha256 = {
@@ -68,7 +67,7 @@ const config: UserConfig[] = defineConfig([
     outDir: 'build/shop',
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     unbundle: true,
     root: 'examples/shop',
     dts: false,
@@ -105,13 +104,17 @@ const config: UserConfig[] = defineConfig([
     outDir: 'dist/examples/shop',
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     dts: false,
     deps: { alwaysBundle: [/^zod/, /^@?hono/], neverBundle: shopExternals },
     // As deep as the sources, which find the page and the resizer by `../`.
     outputOptions: {
       chunkFileNames: 'chunks/[name].js',
-      codeSplitting: { groups: [{ name: (id) => /node_modules.@?(zod|hono)/.exec(id)?.[1] }] },
+      codeSplitting: {
+        groups: [
+          { debugName: 'frameworks', name: (id) => /node_modules.@?(zod|hono)/.exec(id)?.[1] },
+        ],
+      },
     },
     plugins: [licences()],
     fixedExtension: false,

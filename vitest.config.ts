@@ -46,14 +46,6 @@ const onlyInTrials = [
 
 const isLongRun = Boolean(process.env.HOLDFAST_LONG_SEED ?? process.env.HOLDFAST_SEEDS)
 
-/**
- * Most code of a test runs too briefly to repay V8's optimizing compiler, which otherwise takes a fifth of the processor time.
- * The flag for its threshold exists only in Node 20. Live tests gain nothing, because a flag voids Node's code cache in each process.
- */
-const optimizingLess = process.versions.node.startsWith('20.')
-  ? ['--ticks-before-optimization=30', '--max-inlined-bytecode-size-cumulative=200']
-  : []
-
 const timeoutsOf = (ms: number): ViteUserConfig['test'] => ({
   testTimeout: ms,
   hookTimeout: ms,
@@ -94,7 +86,7 @@ const config: ViteUserConfig = defineConfig({
       {
         find: /^apache-arrow$/,
         replacement: source(
-          '../tests/compute/sql-engines/node_modules/apache-arrow/Arrow.node.mjs',
+          '../tests/features/batch/sql-engines/node_modules/apache-arrow/Arrow.node.mjs',
         ),
       },
       { find: /^holdfast$/, replacement: source('index.ts') },
@@ -115,7 +107,6 @@ const config: ViteUserConfig = defineConfig({
           include: ['tests/**/*.test.ts'],
           exclude: [withRealTime, ...simulations, ...elsewhere],
           ...inVirtualTime,
-          execArgv: optimizingLess,
         },
       },
       {
@@ -128,7 +119,6 @@ const config: ViteUserConfig = defineConfig({
           ...inVirtualTime,
           setupFiles: [...inVirtualTime.setupFiles, 'scripts/tests/short-stacks.ts'],
           execArgv: [
-            ...optimizingLess,
             // Every core has a worker, so parallel collection only adds overhead.
             '--single-threaded-gc',
             '--min-semi-space-size=32',

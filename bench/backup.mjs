@@ -6,8 +6,8 @@
 // Archives are folders. `rssMB` is the peak of this process so far: compare two sizes.
 import { execFile } from 'node:child_process'
 import { chmodSync, mkdtempSync, rmSync, statSync } from 'node:fs'
+import { DatabaseSync } from 'node:sqlite'
 import { promisify } from 'node:util'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
 import { backup } from 'holdfast/data'
 import { files } from 'holdfast/drivers/files'
@@ -78,7 +78,7 @@ const copy = tool((to) => shell(`cp --reflink=never ${file} ${to}/copy && sync $
 
 /** Commits one row at a time in another process, which never rests. */
 async function commits(ms) {
-  const program = `const db = new (require('@photostructure/sqlite').DatabaseSync)(process.argv[1])
+  const program = `const db = new (require('node:sqlite').DatabaseSync)(process.argv[1])
     db.exec('pragma busy_timeout = 60000; pragma synchronous = normal')
     const update = db.prepare('update orders set i = i + 1 where rowid = ?')
     let [count, longestMs] = [0, 0]

@@ -95,7 +95,7 @@ async function throughput(path, durability, concurrency) {
   const endMs = startMs + 2_000
   loop.enable()
   const lane = async () => {
-    for (let nowMs = startMs; nowMs < endMs; ) {
+    for (let nowMs = startMs; nowMs < endMs;) {
       await file.run(insert('me', durability))
       const doneMs = performance.now()
       took.push(doneMs - nowMs)

@@ -62,7 +62,7 @@ await timed('find one id', async () => (await get('find&id=o-42')).entries[0].st
 await timed('read all records', async () => {
   const records = await node.port('records')
   let read = 0
-  for (let after = 'saga/'; after !== undefined; ) {
+  for (let after = 'saga/'; after !== undefined;) {
     const page = await records.list('decision', { after, limit: 1_000 })
     read += page.filter(({ value }) => JSON.parse(value).state).length
     after = page.at(-1)?.key

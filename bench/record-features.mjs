@@ -106,7 +106,7 @@ const plainClients = {
     }
   },
   async sqlite(path) {
-    const database = new (await import('@photostructure/sqlite')).DatabaseSync(`${path}.plain`)
+    const database = new (await import('node:sqlite')).DatabaseSync(`${path}.plain`)
     database.exec(`pragma journal_mode = wal; pragma synchronous = full;
       create table plain (id text primary key, body text, total integer)`)
     const upsert = 'on conflict (id) do update set'

@@ -9,7 +9,7 @@ import { createCipheriv, createDecipheriv, KeyObject, randomBytes, verify } from
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import { auditLog } from 'holdfast/data'
 import { sqlite } from 'holdfast/drivers/sqlite'

@@ -62,7 +62,7 @@ async function sample(name, file) {
 function writeSales(file, sizeBytes) {
   const sums = new Map()
   writeFileSync(file, 'id,sku,country,day,quantity,cents\n')
-  for (let id = 0, written = 0; written < sizeBytes; ) {
+  for (let id = 0, written = 0; written < sizeBytes;) {
     let text = ''
     for (; text.length < 2 ** 20; id++) {
       const [sku, cents] = [`sku-${1_000 + ((id * 7_919) % 1_000)}`, (id * 31) % 99_991]

@@ -10,7 +10,7 @@ import { temporaryFolder, values } from './engine.mjs'
 
 const databases = {
   async sqlite() {
-    const library = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
+    const library = await import('node:sqlite')
     const connection = new library.DatabaseSync(join(temporaryFolder(), 'own.db'))
     let previous = Promise.resolve()
     async function run(work) {

@@ -28,7 +28,7 @@ async function poolOf(url) {
 
 async function connect(name) {
   if (values.database === 'sqlite') {
-    const library = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
+    const library = await import('node:sqlite')
     return new library.DatabaseSync(':memory:')
   }
   const server = await poolOf(values.database)

@@ -4,7 +4,7 @@ import { byHash, shards } from 'holdfast/data'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { temporaryFolder } from './engine.mjs'
 
-const { DatabaseSync } = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
+const { DatabaseSync } = await import('node:sqlite')
 const [a, b] = [new DatabaseSync(':memory:'), new DatabaseSync(':memory:')]
 const names = ['orders_0', 'orders_1', 'orders_2']
 for (const file of [a, b]) {

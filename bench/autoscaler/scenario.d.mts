@@ -1,10 +1,5 @@
 type Figure =
-  | 'reversals'
-  | 'lateShare'
-  | 'waitSecondsMax'
-  | 'copiesMax'
-  | 'copiesAtEnd'
-  | 'costToFloor'
+  'reversals' | 'lateShare' | 'waitSecondsMax' | 'copiesMax' | 'copiesAtEnd' | 'costToFloor'
 
 export function runScenario(
   curve: 'a day' | 'a spike' | 'a stuck metric',

@@ -48,7 +48,7 @@ async function timeUs(name) {
   const before = process.cpuUsage()
   socket.write(`GET /${name} HTTP/1.1\r\nHost: localhost\r\n\r\n`.repeat(requests))
   // Each body ends with the only brace of its response.
-  for (let left = requests; left > 0; ) left -= (await chunks.next()).value.split('}').length - 1
+  for (let left = requests; left > 0;) left -= (await chunks.next()).value.split('}').length - 1
   const { user, system } = process.cpuUsage(before)
   return (user + system) / requests
 }

@@ -5,7 +5,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
 import { sqlite } from 'holdfast/drivers/sqlite'

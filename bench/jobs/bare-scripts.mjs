@@ -31,7 +31,7 @@ export async function bareScripts(driver) {
     let [isStopped, wake] = [false, () => {}]
     const unwatch = store.watch(name, 'ready', () => wake())
     async function work() {
-      for (let writes = []; !isStopped || writes.length > 0; ) {
+      for (let writes = []; !isStopped || writes.length > 0;) {
         const lease = randomUUID()
         const woken = new Promise((resolve) => {
           wake = resolve

@@ -44,7 +44,7 @@ async function bare({ body }) {
 
 const contestants = { Holdfast: transfer.run, DBOS: dbos.run, 'Seven inserts': bare }
 const rounds = []
-for (const endMs = performance.now() + seconds * 1_000; performance.now() < endMs; ) {
+for (const endMs = performance.now() + seconds * 1_000; performance.now() < endMs;) {
   const round = {}
   for (const [name, run] of Object.entries(contestants)) {
     const [startedMs, usage] = [performance.now(), process.cpuUsage()]

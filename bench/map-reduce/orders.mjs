@@ -25,7 +25,7 @@ export function writeOrders(path, sizeBytes) {
     return `{"sku":"sku-${10_000 + sku}","quantity":${quantity},"cents":${below(9_000)}}`
   }
   let records = 0
-  for (let written = 0; written < sizeBytes; ) {
+  for (let written = 0; written < sizeBytes;) {
     let text = ''
     while (text.length < 50_000) {
       text += `{"id":${records++},"customer":"customer-${below(1e6)}","at":"2026-11-05T12:00:00Z","items":[${item()},${item()}]}\n`

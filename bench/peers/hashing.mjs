@@ -70,7 +70,7 @@ const rendezvous = ({ nodes }) => {
       let x = Math.imul(h ^ seeds[i], 0x85ebca6b)
       x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35)
       x = (x ^ (x >>> 16)) >>> 0
-      if (x > best) (best = x), (winner = i)
+      if (x > best) ((best = x), (winner = i))
     }
     return nodes[winner]
   }

@@ -96,11 +96,11 @@ const byHand = async () => {
   const sweep = () => {
     armed = false
     for (const [key, { at, reject }] of deadlines)
-      if (at < Date.now()) deadlines.delete(key), reject(new Error('timeout'))
+      if (at < Date.now()) (deadlines.delete(key), reject(new Error('timeout')))
     if (deadlines.size > 0) arm()
   }
   const arm = () => {
-    if (!armed) (armed = true), setTimeout(sweep, 50).unref()
+    if (!armed) ((armed = true), setTimeout(sweep, 50).unref())
   }
   const call = async () => {
     if (inside >= 1000) throw new Error('full')

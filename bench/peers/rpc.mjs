@@ -44,7 +44,7 @@ const framed = (socket, onMessage) => {
   socket.on('data', (data) => {
     rest = rest.length ? Buffer.concat([rest, data]) : data
     let at = 0
-    for (; rest.length - at >= 4 && rest.length - at - 4 >= rest.readUInt32BE(at); ) {
+    for (; rest.length - at >= 4 && rest.length - at - 4 >= rest.readUInt32BE(at);) {
       const size = rest.readUInt32BE(at)
       onMessage(packr.unpack(rest.subarray(at + 4, at + 4 + size)))
       at += 4 + size

@@ -5,10 +5,10 @@
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import v8 from 'node:v8'
 import vm from 'node:vm'
 import { count, create, insertMultiple, save, search } from '@orama/orama'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast as open } from 'holdfast'
 import { searchIndex } from 'holdfast/data'
 import { postgres } from 'holdfast/drivers/postgres'
@@ -61,7 +61,7 @@ const postings = () => {
           const list =
             index.get(word) ?? (index.set(word, { ids: [], counts: [] }), index.get(word))
           if (list.ids.at(-1) === id) list.counts[list.counts.length - 1]++
-          else list.ids.push(id), list.counts.push(1)
+          else (list.ids.push(id), list.counts.push(1))
         }
     },
     find(query) {
@@ -69,7 +69,7 @@ const postings = () => {
       if (!a || !b) return []
       const hits = []
       const [wa, wb] = [a, b].map((list) => Math.log(1 + DOCS / list.ids.length))
-      for (let i = 0, j = 0; i < a.ids.length && j < b.ids.length; ) {
+      for (let i = 0, j = 0; i < a.ids.length && j < b.ids.length;) {
         if (a.ids[i] === b.ids[j])
           hits.push({ id: a.ids[i], score: a.counts[i++] * wa + b.counts[j++] * wb })
         else if (a.ids[i] < b.ids[j]) i++

@@ -4,12 +4,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base'
+import { TracerProvider } from '@opentelemetry/sdk-trace'
 import { openTelemetry, traceRecorder } from '../../dist/api/observability.js'
 import { holdfast } from '../../dist/index.js'
 import { bench, now } from './lib.mjs'
 
-api.trace.setGlobalTracerProvider(new BasicTracerProvider())
+api.trace.setGlobalTracerProvider(new TracerProvider())
 const storage = new AsyncLocalStorage()
 const observers = {
   'nobody traces': () => ({}),

@@ -34,7 +34,7 @@ function addTo(sums, sale) {
 
 async function* pagesOf(log) {
   const positions = Array(16).fill('oldest')
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     const pages = await Promise.all(
       positions.map((after, index) => logs.read(log, index, after, { limit: 1_000 })),
     )

@@ -8,7 +8,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import { searchIndex } from 'holdfast/data'
 import { postgres } from 'holdfast/drivers/postgres'

@@ -1,5 +1,5 @@
 /** Point-in-time recovery on SQLite: all orders are deleted by mistake, and come back as they were just before. */
-import { DatabaseSync } from '@photostructure/sqlite' // or node:sqlite
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import { backup } from 'holdfast/data'
 import { files } from 'holdfast/drivers/files'

@@ -11,7 +11,7 @@ const identity = (value) => value
 async function connect() {
   if (url === 'sqlite') {
     const { sqlite } = await import('holdfast/drivers/sqlite')
-    const library = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
+    const library = await import('node:sqlite')
     const client = new library.DatabaseSync(`${service}.db`)
     const query = (tx, text, values = [], next = identity) =>
       next(/^SELECT/.test(text) ? tx.prepare(text).all() : tx.prepare(text).run(...values).changes)

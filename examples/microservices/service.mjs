@@ -7,7 +7,7 @@ import { sqlite } from 'holdfast/drivers/sqlite'
 import { registration } from 'holdfast/services'
 
 const name = basename(process.argv[1], '.mjs')
-const { DatabaseSync } = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
+const { DatabaseSync } = await import('node:sqlite')
 
 export const db = new DatabaseSync(`${name}.db`)
 db.exec('PRAGMA busy_timeout = 5000')

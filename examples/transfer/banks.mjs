@@ -16,7 +16,7 @@ process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
 /** `sql` gives the rows of a SELECT, else how many were changed. On SQLite it is synchronous. */
 async function connect(name, engine) {
   if (engine === 'sqlite') {
-    const library = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
+    const library = await import('node:sqlite')
     const client = new library.DatabaseSync(join(folder, `${name}.db`))
     const sql = (tx, text) =>
       /^SELECT/.test(text) ? tx.prepare(text).all() : tx.prepare(text).run().changes

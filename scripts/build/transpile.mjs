@@ -8,7 +8,7 @@ import { transformSync } from 'rolldown/utils'
 import { sqlModule } from './sql-files.mjs'
 
 const options = {
-  target: 'node20',
+  target: 'node26',
   tsconfig: false,
   typescript: {
     onlyRemoveTypeImports: true,
@@ -91,7 +91,7 @@ export function transpile(root, { changedOnly, overwritten = [] }) {
     // The package does not depend on the compiler's helpers. Scenarios are not shipped.
     const [helper] = Object.keys(helpersUsed)
     if (helper !== undefined && !path.endsWith('.sim.ts')) {
-      throw new Error(`${path}: Node 20 lacks this syntax, and it would need the helper ${helper}`)
+      throw new Error(`${path}: Node lacks this syntax, and it would need the helper ${helper}`)
     }
     mkdirSync(dirname(stem), { recursive: true })
     writeFileSync(`${stem}.js`, rewriteSqlImports(keepErrorNames(code)))

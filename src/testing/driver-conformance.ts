@@ -46,8 +46,7 @@ export interface SimulatedDriver<Name extends Port> extends Driver<Name> {
  * engines that do all I/O through `Runtime`. The cases then also cut the driver's connections and drop its responses.
  */
 export type DriverUnderTest<Name extends Port> =
-  | Driver<Name>
-  | ((world: World) => SimulatedDriver<Name>)
+  Driver<Name> | ((world: World) => SimulatedDriver<Name>)
 
 const contracts: { readonly [Name in Port]: readonly ContractCase<Stores[Name]>[] } = {
   leases: leaseStoreCases,

@@ -1,6 +1,6 @@
 /** What the property tests of the reply parsers share. */
 import process from 'node:process'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** `HOLDFAST_SEEDS` sets the number of cases. */
 export const runs: fc.Parameters<unknown> & { examples?: never } = {

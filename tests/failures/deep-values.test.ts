@@ -1,7 +1,7 @@
 /** Every feature takes a value of 1,000 levels, and rejects a deeper one in the same words. */
 
+import { DatabaseSync } from 'node:sqlite'
 import { promisify } from 'node:util'
-import { DatabaseSync } from '@photostructure/sqlite'
 import 'express-session'
 import * as msgpackr from 'msgpackr'
 import { describe, expect, it } from 'vitest'

@@ -1,7 +1,7 @@
 /** Long reasons never stop the work, and keys that UTF-8 would merge stay apart or are rejected. */
 import { createHash } from 'node:crypto'
+import { DatabaseSync } from 'node:sqlite'
 import { promisify } from 'node:util'
-import { DatabaseSync } from '@photostructure/sqlite'
 import 'express-session'
 import { expect, it } from 'vitest'
 import { lock } from '../../src/api/coordination.ts'

@@ -45,7 +45,7 @@ const engines = {
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
 async function until(holds: () => boolean, withinMs: number): Promise<void> {
-  for (const endMs = Date.now() + withinMs; !holds() && Date.now() < endMs; ) await pause(100)
+  for (const endMs = Date.now() + withinMs; !holds() && Date.now() < endMs;) await pause(100)
 }
 
 /** `cut` refuses connections. `hold` leaves them open and answers nothing, as a network partition does. */

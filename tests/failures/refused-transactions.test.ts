@@ -1,7 +1,7 @@
 /**
  * A refusal leaves no writes in a transaction that Holdfast opens, and a participant still remembers it.
  */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { describe, expect, it } from 'vitest'
 import { aggregate, byHash, projection, shards } from '../../src/api/data.ts'
 import { sqlite } from '../../src/api/drivers/sqlite.ts'

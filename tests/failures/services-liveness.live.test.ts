@@ -100,7 +100,7 @@ function computing() {
     setTimeout(() => {
       isTimerDue = false
     })
-    for (const endMs = performance.now() + 25; performance.now() < endMs; );
+    for (const endMs = performance.now() + 25; performance.now() < endMs;);
     return 1
   }
   return { compute, calls: () => starved.length, starved: () => starved.filter(Boolean).length }

@@ -1,4 +1,4 @@
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { sqlite } from '../../src/api/drivers/sqlite.ts'
 import { topic } from '../../src/api/messaging.ts'
 import {

@@ -3,7 +3,7 @@
  * arguments, and answers with a typed error before any store is touched, or works because the value is legal.
  */
 
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { describe, expect, it } from 'vitest'
 import { entries } from '../../scripts/build/package/layout.mjs'
 import { sqlite } from '../../src/api/drivers/sqlite.ts'

@@ -51,7 +51,7 @@ const bundlers = {
     const module = format === 'esm'
     const options = {
       mode: 'production',
-      target: 'node20',
+      target: 'node26',
       context: app.folder,
       entry: `./${entry}`,
       output: { path: folder, filename: `[name].${endings[format]}`, module },

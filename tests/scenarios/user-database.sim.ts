@@ -1,7 +1,7 @@
 /**
  * A test fixture: the user's own SQLite database in memory, on one synchronous connection.
  */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import type { SyncTransaction } from '../../src/core/ports/transaction.ts'
 
 export interface UserDatabase extends SyncTransaction {

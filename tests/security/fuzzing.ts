@@ -2,7 +2,7 @@
  * Mutation fuzzing: damaged copies of a good input, from the seed of the property tests. `HOLDFAST_FUZZ=100` makes a hundred
  * times as many, and `npm run test:search` does so with new seeds.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export const fuzzRuns = (count: number) => ({
   numRuns: count * Number(process.env.HOLDFAST_FUZZ ?? 1),

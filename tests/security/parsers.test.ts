@@ -3,7 +3,7 @@
  * a result that is in proportion to its input. `HOLDFAST_FUZZ=100` tries a hundred times as many.
  */
 import { serialize } from 'node:v8'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { isHoldfastError } from '../../src/core/errors/errors.ts'
 import { readTraceparent } from '../../src/core/observability/traceparent.ts'

@@ -1,5 +1,5 @@
 /** The SQL parser on generated statements, whole and damaged. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { HoldfastError } from '../../src/core/errors/errors.ts'
 import {

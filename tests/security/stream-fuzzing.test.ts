@@ -3,7 +3,7 @@
  * to its length or the parser's own error, and the same however it is cut into chunks.
  */
 import { serialize } from 'node:v8'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { csv } from '../../src/api/compute.ts'
 import { isHoldfastError } from '../../src/core/errors/errors.ts'

@@ -1,5 +1,5 @@
 /** Values of every kind, and what a reader must get for each. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** As an entity of TypeORM or MikroORM. */
 class Entity {

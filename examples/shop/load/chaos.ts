@@ -111,7 +111,7 @@ async function trial(): Promise<number> {
   const pauses = spread(Number(values.pauses), total)
   const leaderKills = spread(values.cluster ? Number(values['leader-kills']) : 0, total)
   const paused: Promise<void>[] = []
-  for (let done = 0; done < total; ) {
+  for (let done = 0; done < total;) {
     while (crowd.unfinished().length < unfinishedMin) await wait(20)
     if (shopKills.delete(done)) {
       say('killing the whole shop')

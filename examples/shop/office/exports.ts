@@ -44,7 +44,7 @@ export function exporting({ node, database }: Office, dataFolder: string): Expor
   async function* pages(untilMs: number): AsyncGenerator<readonly SqlRow[]> {
     const sql = `SELECT * FROM sale WHERE (at_ms, order_id) > (?1, ?2) AND at_ms <= ?3
                  ORDER BY at_ms, order_id LIMIT ${pageSize}`
-    for (let last: SqlRow | undefined = { at_ms: 0, order_id: '' }; last !== undefined; ) {
+    for (let last: SqlRow | undefined = { at_ms: 0, order_id: '' }; last !== undefined;) {
       const page = await rowsOf(database, sql, Number(last.at_ms), String(last.order_id), untilMs)
       if (page.length > 0) yield page
       last = page.at(-1)

@@ -100,7 +100,7 @@ async function exportSales(database: SqlDatabase, file: string, untilMs: number)
   const sql = `SELECT * FROM sale WHERE (at_ms, order_id) > (?1, ?2) AND at_ms <= ?3
                ORDER BY at_ms, order_id LIMIT 2000`
   let cents = 0
-  for (let after = [untilMs - dayMs, '']; ; ) {
+  for (let after = [untilMs - dayMs, '']; ;) {
     const page = await rowsOf(database, sql, ...after, untilMs)
     const last = page.at(-1)
     if (last === undefined) return cents

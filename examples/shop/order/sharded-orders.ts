@@ -2,7 +2,7 @@
  * The tables of the order service, sharded by order over several SQLite files: `SHOP_ORDER_SHARDS=a,b,c`. Every statement
  * of the service has the order as its first parameter, so its code stays as it is.
  */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import type { ServiceContext } from 'holdfast/cli'
 import { byHash, type Resharding, shards } from 'holdfast/data'

@@ -19,7 +19,7 @@ await serviceProcess(async (context) => {
     async ({ sku, width }) => {
       const original = photoPath(dataFolder, sku)
       // Again if a new photo came meanwhile: this result may have overwritten that of the new one.
-      for (let seenMs = 0; seenMs !== (await changedAtMs(original)); ) {
+      for (let seenMs = 0; seenMs !== (await changedAtMs(original));) {
         seenMs = await changedAtMs(original)
         const small = resize(await decode(await readFile(original)), width)
         await storePhoto(photoPath(dataFolder, sku, width), encode(small))

@@ -54,7 +54,7 @@ export async function decode(png: Buffer): Promise<Bitmap> {
   const stride = width * channels
   // Above the first row lies a row of zeros.
   const pixels = new Uint8Array(stride * (height + 1))
-  for (let source = 0, target = stride; source < filtered.length; ) {
+  for (let source = 0, target = stride; source < filtered.length;) {
     const filter = filtered[source++] ?? 0
     for (let x = 0; x < stride; x++, target++) {
       const left = x < channels ? 0 : (pixels[target - channels] ?? 0)

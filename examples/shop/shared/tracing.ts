@@ -50,10 +50,12 @@ async function exporting(
   const { AsyncLocalStorageContextManager } = await import('@opentelemetry/context-async-hooks')
   const { ZipkinExporter } = await import('@opentelemetry/exporter-zipkin')
   const { resourceFromAttributes } = await import('@opentelemetry/resources')
-  const { BasicTracerProvider, BatchSpanProcessor } = await import('@opentelemetry/sdk-trace-base')
-  const provider = new BasicTracerProvider({
+  const { TracerProvider, BatchSpanProcessor } = await import('@opentelemetry/sdk-trace')
+  const provider = new TracerProvider({
     resource: resourceFromAttributes({ 'service.name': service }),
-    spanProcessors: [new BatchSpanProcessor(new ZipkinExporter({ url: `${zipkin}/api/v2/spans` }))],
+    spanProcessors: [
+      new BatchSpanProcessor({ exporter: new ZipkinExporter({ url: `${zipkin}/api/v2/spans` }) }),
+    ],
   })
   api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   api.trace.setGlobalTracerProvider(provider)

@@ -1,4 +1,5 @@
 /** The wholesale ledger: the boxes of each order, sharded by customer over two SQLite files. */
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import type { ServiceContext } from 'holdfast/cli'
 import { byHash, shards } from 'holdfast/data'
@@ -7,10 +8,6 @@ import type { WholesaleOrder } from './orders.ts'
 
 export type Ledger = (id: string, order: WholesaleOrder) => Promise<unknown>
 
-type SqliteModule = typeof import('@photostructure/sqlite')
-
-/** Node has it since 22, and the optional package may be missing there. */
-const builtIn = 'node:sqlite'
 const table = `CREATE TABLE IF NOT EXISTS ledger (
   customer TEXT NOT NULL, order_id TEXT NOT NULL, boxes INTEGER NOT NULL, PRIMARY KEY (customer, order_id))`
 
@@ -19,9 +16,6 @@ export async function openLedger({
   observer,
   onStop,
 }: Pick<ServiceContext, 'dataFolder' | 'observer' | 'onStop'>): Promise<Ledger> {
-  const { DatabaseSync }: SqliteModule = await import('@photostructure/sqlite').catch(
-    () => import(builtIn),
-  )
   // A node of its own, because the map of the shards must not be on an engine that can forget it.
   const records = sqlite(`${dataFolder}/wholesale-map.db`)
   const node = holdfast({ namespace: 'wholesale', records, observe: [observer] })

@@ -63,7 +63,7 @@ export async function buildDeclarations(dist) {
       entryFiles.map((path) => [`${chunkName(path)}.d`, join(dist, path.replace(/js$/, 'd.ts'))]),
     ),
     external: isExternal,
-    plugins: [dts({ dtsInput: true, tsconfig: false })],
+    plugins: [dts({ dtsOnly: true, tsconfig: false })],
     checks: { pluginTimings: false },
     output: { minifyInternalExports: false },
     write: false,

@@ -67,7 +67,7 @@ function writeInstrumented(copy, { name, content }, ids) {
   writeFileSync(join(copy, name), text)
   // The build would reject the switches, because it derives declarations from initializers.
   const typescript = { onlyRemoveTypeImports: true, rewriteImportExtensions: 'rewrite' }
-  const { code } = transformSync(name, text, { target: 'node20', tsconfig: false, typescript })
+  const { code } = transformSync(name, text, { target: 'node26', tsconfig: false, typescript })
   writeFileSync(join(copy, name.replace(/^src(.*)ts$/, 'dist$1js')), rewriteSqlImports(code))
 }
 

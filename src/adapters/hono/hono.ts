@@ -1,8 +1,9 @@
 /**
- * Middleware for Hono. It imports only Hono's types.
+ * Middleware for Hono.
  */
 
 import type { Context, MiddlewareHandler } from 'hono'
+import { routePath } from 'hono/route'
 import { httpServerSpan } from '../../core/observability/tracing/conventions.ts'
 import { requireFunction, requireNode } from '../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
@@ -120,6 +121,6 @@ export function traced(node: HoldfastNode): MiddlewareHandler {
   return (context, next) =>
     httpServerSpan(node.observer, servedRequest(context), async () => {
       await next()
-      return { status: context.res.status, route: context.req.routePath }
+      return { status: context.res.status, route: routePath(context) }
     })
 }

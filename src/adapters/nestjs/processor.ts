@@ -25,8 +25,7 @@ export type ProcessorOptions<Input = unknown> =
 
 /** Options, or a function that gets the provider after its `onModuleInit`, and so can use what that has injected. */
 export type ProvidedOptions<Provider, Input = unknown> =
-  | ProcessorOptions<Input>
-  | ((provider: Provider) => ProcessorOptions<Input>)
+  ProcessorOptions<Input> | ((provider: Provider) => ProcessorOptions<Input>)
 
 export interface ProcessorMark {
   readonly name: string

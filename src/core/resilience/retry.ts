@@ -188,7 +188,7 @@ export function retryExecutor(
       }
       budget?.requested()
       const failures: unknown[] = []
-      for (let pauseMs = 0; ; ) {
+      for (let pauseMs = 0; ;) {
         const scope = new AttemptScope(caller, (caller.attempt ?? 1) + failures.length)
         let response: Awaited<ReturnType<typeof work>> | undefined
         try {

@@ -224,7 +224,7 @@ export function etcdRecords(
       const offset = await base()
       const all = keysBelow(spacePrefix(space))
       const records: StoredRecord[] = []
-      for (let after = page.after ?? ''; ; ) {
+      for (let after = page.after ?? ''; ;) {
         const keys = after === '' ? all : { ...all, key: `${spacePrefix(space)}${after}\0` }
         const { answers } = await client.get(keys, { limit: page.limit })
         const entries = answers[0]?.found ?? []

@@ -131,7 +131,7 @@ async function* watchEntries(
 ): AsyncGenerator<RegistryNews> {
   const { keys, list, signal } = options
   const pause = notifier(runtime.timers)
-  for (let isSilent = false; !signal.aborted; ) {
+  for (let isSilent = false; !signal.aborted;) {
     const snapshot = await list(keys).catch((error: unknown) => {
       if (outcomeOf(error) === 'invalid' || (error as { code?: string }).code === 'closed')
         throw error

@@ -181,7 +181,7 @@ export function mysqlQueues(
         positionList(positions),
         position,
       ]
-      for (let total = 0; ; ) {
+      for (let total = 0; ;) {
         const { gone, more } = await connection
           .sized([`dead letters ${queue.id}`], (bytes) =>
             callForRow<{ gone: number; more: number }>('holdfast_queue_discard', [

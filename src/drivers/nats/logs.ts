@@ -105,7 +105,7 @@ export function natsLogs(
     if (last && last.sequence < offset) requireWithinLog(log, request, await readBounds(stream))
     const page: StreamMessage[] = []
     let next = offset
-    for (let bytes = 0; last && next < last.sequence && page.length < limit && bytes < sizeMax; ) {
+    for (let bytes = 0; last && next < last.sequence && page.length < limit && bytes < sizeMax;) {
       const size = sizes.get(stream.name)
       const fitting = size === undefined ? firstWindow : Math.ceil((sizeMax - bytes) / size)
       const count = Math.min(windowMax, fitting, limit - page.length, last.sequence - next)

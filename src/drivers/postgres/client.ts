@@ -183,7 +183,7 @@ export function createPostgresConnection(
       return connections.run(work, { text, isUrgent })
     }
     let hasAdapted = false
-    for (let deadlocks = 0; ; ) {
+    for (let deadlocks = 0; ;) {
       try {
         return (await send()) as readonly Row[]
       } catch (error) {

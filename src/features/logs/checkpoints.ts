@@ -78,7 +78,7 @@ export function fileCheckpoints(
   return {
     async load() {
       const all: FileCheckpoint[] = []
-      for (let after: string | undefined = prefix; after !== undefined; ) {
+      for (let after: string | undefined = prefix; after !== undefined;) {
         const page = await records.list(space, { after, limit: 100 })
         for (const { key, value, version } of page) {
           if (!key.startsWith(prefix)) return all

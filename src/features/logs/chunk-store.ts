@@ -114,7 +114,7 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
     }
     const spansMs = isSelective ? [] : [hourMs, hourMs, dayMs]
     let cursor = { lastMs: untilMs, id: descending(untilMs) }
-    for (let misses = 0; cursor.lastMs >= sinceMs; ) {
+    for (let misses = 0; cursor.lastMs >= sinceMs;) {
       const { lastMs, id } = cursor
       const spanMs = lastMs - sinceMs < hourMs ? hourMs : spansMs[misses]
       const period = spanMs ? [['period', periodOf(lastMs, spanMs)] as const] : []

@@ -147,7 +147,7 @@ export function parseChunk(body: string, trace = ''): StoredLine[] {
   let position = 0
   // `end` is the line break before the next line, and `matchAt` the next match from there. An empty trace matches every line.
   // The rows of skipped lines are read too, because they hold deltas.
-  for (let matchAt = folded.indexOf(trace, end); matchAt >= 0 && end < body.length; ) {
+  for (let matchAt = folded.indexOf(trace, end); matchAt >= 0 && end < body.length;) {
     orderMs += next()
     position += next()
     const level = levels[next()] as LogLevel

@@ -52,7 +52,7 @@ const pageSize = 100
 export async function readReports(node: HoldfastNode, own?: OwnReport): Promise<readonly Report[]> {
   const records = await node.port('records')
   const reports = own === undefined ? [] : [own.read()]
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const page = await records.list(space, { limit: pageSize, ...(after && { after }) })
     for (const { key, value } of page) {
       if (isEncrypted(value)) {

@@ -123,7 +123,7 @@ function createQuorumWriter({
     let mayBeApplied = false
     // Skip a failed replica if the quorum does not need it. It catches up by replay.
     const inSync = replicas.filter((replica) => replica.isInSync())
-    for (let targets = inSync.length >= confirmedBy ? inSync : replicas; ; ) {
+    for (let targets = inSync.length >= confirmedBy ? inSync : replicas; ;) {
       const results = await Promise.allSettled(
         targets.map((replica) => replica.use(({ shard }) => shard.apply(document))),
       )

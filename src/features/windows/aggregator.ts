@@ -140,7 +140,7 @@ async function runLoop(
   if (!(await send())) return save()
   await publish()
   const readRound = await createIntake(definition, stores, state)
-  for (let emptyRounds = 0; leader.isHeld(); ) {
+  for (let emptyRounds = 0; leader.isHeld();) {
     // A leap of the watermark is closed in steps, and no event is read until it has been.
     const isClosing = windows.time.closedMs < time.watermarkMs
     const { count, hasMore, hasChanged } = isClosing ? noRound : await leader.watch(readRound())

@@ -180,7 +180,7 @@ export async function createIntake(
     const size = batchSize(windowsMax, partitions.length)
     const progressMs = ({ number }: Partition): number =>
       isFollowing ? follower.passedMs(number) : (time.progressMs[number] as number)
-    for (let count = 0; ; ) {
+    for (let count = 0; ;) {
       const active = partitions.filter((partition) => !isIdle(partition))
       const next = chooseNext(active, progressMs, 2 * windows.size() > windowsMax)
       if (next === undefined) {

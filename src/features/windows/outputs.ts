@@ -16,7 +16,7 @@ export async function* readPagesAfter(
   store: LogStore,
   [log, partition, position]: LogEnd,
 ): AsyncIterable<readonly StoredEntry[]> {
-  for (let after = position; ; ) {
+  for (let after = position; ;) {
     const { entries, next, isHeldBack } = await store.read(log, partition, after, {
       limit: pageMax,
     })

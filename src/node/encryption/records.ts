@@ -188,7 +188,7 @@ function createSpaceIndexer(inner: RecordStore): (space: string) => Promise<unkn
 }
 
 export async function* allRecords(store: RecordStore, space: string): AsyncIterable<StoredRecord> {
-  for (let from = {}; ; ) {
+  for (let from = {}; ;) {
     const page = await store.list(space, { ...from, limit: pageMax })
     const last = page.at(-1)
     if (last === undefined) return

@@ -47,14 +47,7 @@ const registryPollMs = 2_000
 const path = '/store.db'
 
 type EmbeddedPort =
-  | 'leases'
-  | 'registry'
-  | 'records'
-  | 'queues'
-  | 'logs'
-  | 'cache'
-  | 'rates'
-  | 'jobs'
+  'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates' | 'jobs'
 
 export interface EmbeddedEngineOptions {
   /** The store's machine. Default `store`. */

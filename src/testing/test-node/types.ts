@@ -6,13 +6,7 @@ import type { HoldfastNode } from '../../core/ports/node.ts'
 import type { HoldfastOptions } from '../../node/options.ts'
 
 type NodeOption =
-  | 'namespace'
-  | 'process'
-  | 'release'
-  | 'secrets'
-  | 'observe'
-  | 'strict'
-  | 'database'
+  'namespace' | 'process' | 'release' | 'secrets' | 'observe' | 'strict' | 'database'
 
 /** As for `holdfast()`. The default namespace is `test`. */
 export interface TestNodeOptions extends Partial<Pick<HoldfastOptions, NodeOption>> {

@@ -56,7 +56,7 @@ export async function listMovedIndexes({
 
 async function* scan(store: Store, definition: ShardDefinition): AsyncIterable<StoredDocument> {
   const shard = await open(store, definition)
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const documents = (await shard.scan?.(after, pageLength)) ?? []
     yield* documents
     after = documents.at(-1)?.id
@@ -125,7 +125,7 @@ export async function copyIndexes(
     if (position && shard < position.shard) continue
     const reader = (await open(source, definition)).replication as ShardReplication
     const writer = await confirm().then(() => open(target, definition))
-    for (let after = shard === position?.shard ? position.after : 0; ; ) {
+    for (let after = shard === position?.shard ? position.after : 0; ;) {
       const changes = await reader.changes(after, pageLength)
       const last = changes.at(-1)
       if (last === undefined) break

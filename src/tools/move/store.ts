@@ -160,7 +160,7 @@ export async function* readPages<Item>(
   ) => Promise<{ readonly items: readonly Item[]; readonly next?: string | undefined }>,
   after?: string,
 ): AsyncIterable<{ readonly items: readonly Item[]; readonly next?: string | undefined }> {
-  for (let page = await read(after); ; ) {
+  for (let page = await read(after); ;) {
     const following = page.next === undefined ? undefined : read(page.next)
     following?.catch(() => {}) // awaited below, unless the caller has failed
     yield page

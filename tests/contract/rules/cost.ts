@@ -37,7 +37,7 @@ async function growAndMeasure(scene: Scene, phase: string, added: number) {
   const { keys, callers = 40 } = scene.probe
   const keyOf = (id, isHot) => (keys && isHot ? 'hot' : id)
   const filler = await scene.start()
-  for (const ids = names(`${phase}-data`, added); ids.length > 0; ) {
+  for (const ids = names(`${phase}-data`, added); ids.length > 0;) {
     await Promise.all(
       ids
         .splice(0, Math.min(20, callers))
@@ -98,7 +98,7 @@ async function blockOnBacklog(scene: Scene, startConsumer: () => Promise<unknown
   await (await scene.warm({ version: 2 })).node.stop()
   const producer = await scene.define({ version: 2 })
   const padding = 'x'.repeat(paddingBytes)
-  for (const ids = names('large', backlog); ids.length > 0; )
+  for (const ids = names('large', backlog); ids.length > 0;)
     await Promise.all(ids.splice(0, 10).map((id) => producer.run(id, id, padding)))
   await producer.node.stop()
   scene.block('large')
@@ -159,7 +159,7 @@ export const cost: Rule = {
       async run(scene) {
         const network = await meter(scene)
         await blockOnBacklog(scene, () => scene.start({ version: 2, url: network.url }))
-        for (let before = -paddingBytes; network.bytes - before >= paddingBytes; ) {
+        for (let before = -paddingBytes; network.bytes - before >= paddingBytes;) {
           before = network.bytes
           await pause(1_000)
         }

@@ -1,7 +1,7 @@
 /** The cases of stored data, and of computations over it. */
 
 import { writeFileSync } from 'node:fs'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import {
   agent,
   aggregation,

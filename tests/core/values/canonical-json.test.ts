@@ -1,5 +1,5 @@
 /** Digests of canonical JSON are stored, so its text must never change. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { plainCanonicalJson, storedCanonicalJson } from '../../../src/core/values/canonical-json.ts'
 

@@ -1,5 +1,5 @@
 import { stringify } from 'devalue'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { lossless } from '../../../src/api/codecs.ts'
 import { annotateRecord, stringifyRecord } from '../../../src/core/values/json/embedded.ts'

@@ -83,7 +83,7 @@ engineSuite('kafka', 'one Kafka', () => {
       }
       for (const limit of [1, 100]) {
         const bodies: string[] = []
-        for (let after = 'oldest'; bodies.length < 7; ) {
+        for (let after = 'oldest'; bodies.length < 7;) {
           const { entries, next } = await logs.read(log, 0, after, { limit, waitMs: 30_000 })
           bodies.push(...entries.map(({ body }) => body))
           after = next

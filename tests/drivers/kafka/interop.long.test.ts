@@ -27,7 +27,7 @@ const numbers = (count: number): number[] => [...Array(count).keys()]
 
 async function readAll(logs: LogStore, log: string, partition = 0): Promise<StoredEntry[]> {
   const all: StoredEntry[] = []
-  for (let after = 'oldest'; ; ) {
+  for (let after = 'oldest'; ;) {
     const { entries, next } = await logs.read(log, partition, after, { limit: 100 })
     if (entries.length === 0) return all
     all.push(...entries)

@@ -54,7 +54,7 @@ export const emit = (id: string, length: number) => ({ id, lease: 'L', output: t
 /** The ids on all pages of the name `a`. */
 export async function listed(store, page): Promise<string[]> {
   const found = []
-  for (let after: object | undefined; ; ) {
+  for (let after: object | undefined; ;) {
     const bounds = { fromMs: 0, toMs: 9e15, isNewestFirst: false, limit: 100 }
     const { jobs, next } = await store.list('a', { status: 'waiting', ...bounds, ...page, after })
     found.push(...ids(jobs))

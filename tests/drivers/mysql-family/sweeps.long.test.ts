@@ -17,7 +17,6 @@ const engineSuite = engineSuiteWith(describe, { controlled: true })
 
 engineSuite('mariadb', 'the sweeps in MariaDB', () => {
   const runtime = nodeRuntime()
-  const { timers } = runtime
   let server: EngineServer
   beforeAll(async () => {
     server = await mariadbServer()

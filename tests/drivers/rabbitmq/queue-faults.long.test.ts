@@ -90,7 +90,7 @@ async function sendFor(store: QueueStore, queue: string, durationMs: number, mor
   const lane = async (): Promise<void> => {
     while (runtime.clock.monotonicMs() < endMs) {
       const message = { id: String(sent++), body: 'x', ...more }
-      for (let isStored = false; !isStored; ) {
+      for (let isStored = false; !isStored;) {
         try {
           await store.publish(queue, message)
           isStored = true

@@ -1,6 +1,6 @@
 /** S60: a visitor tries everything on the shop's page, in a real browser. Then the books are forged, to try the invariants. */
 import { writeFileSync } from 'node:fs'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { InvariantReport } from '../../../examples/shop/audit/books.ts'

@@ -1,8 +1,8 @@
 /** The shop with sharded orders: a shard moves while orders flow. */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { promisify } from 'node:util'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { afterEach, expect, it } from 'vitest'
 import { customers } from './customers.ts'
 import { projectFolder, shops, until } from './running-shop.ts'

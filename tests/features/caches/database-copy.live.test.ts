@@ -1,7 +1,7 @@
 /** `invalidate` and `append` with a transaction in a copy of the node's database, which has the same stored id. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { auditLog, cache } from 'holdfast/data'
 import { engineSuiteWith } from 'holdfast/testing/engines'
 import { describe, expect, onTestFinished, test } from 'vitest'

@@ -1,4 +1,4 @@
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { expect, it } from 'vitest'
 import { sqlite } from '../../../src/api/drivers/sqlite.ts'
 import { sleep } from '../../../src/core/runtime/sleep.ts'

@@ -100,7 +100,7 @@ it(
           patienceMs,
           async () => agent.hasEnded() || (await shop.count('')) >= count,
         )
-      for (const end = written + share; written < end; ) {
+      for (const end = written + share; written < end;) {
         const lines = Array.from({ length: 200 }, () => `${lineOf(written++)}\n`)
         fs.appendFileSync(path, lines.join(''))
       }

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { passagesOf } from '../../../src/core/ports/search/phrases.ts'
 import { termsOf, textConditionOf } from '../../../src/core/ports/search/text-conditions.ts'

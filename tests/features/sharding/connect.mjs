@@ -28,7 +28,7 @@ export async function connect(url, mysqlOptions) {
       postgres,
     )
   }
-  const { DatabaseSync } = await import('@photostructure/sqlite')
+  const { DatabaseSync } = await import('node:sqlite')
   const file = new DatabaseSync(url, { timeout: 30_000 })
   file.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA foreign_keys = ON')
   return opened(file, sqlite)

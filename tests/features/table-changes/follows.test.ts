@@ -1,5 +1,5 @@
 /** Caches that follow a table, in virtual time. */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { expect, it } from 'vitest'
 import { sqlite } from '../../../src/api/drivers/sqlite.ts'
 import { UnavailableError } from '../../../src/core/errors/errors.ts'

@@ -1,5 +1,5 @@
 /** The markers of 0.1 have the scope `stock`, without a namespace. */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import { sqlite, sqliteDatabase } from 'holdfast/drivers/sqlite'
 import { inVirtualTime } from 'holdfast/testing'

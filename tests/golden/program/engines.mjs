@@ -21,7 +21,7 @@ function ownDatabase(database, run) {
 
 const engines = {
   async sqlite(folder, { options }) {
-    const { DatabaseSync } = await import('@photostructure/sqlite')
+    const { DatabaseSync } = await import('node:sqlite')
     const database = sqlite(new DatabaseSync(join(folder, 'app.db'), { timeout: 5_000 }), options)
     const run = (tx, text) => tx.prepare(text).all()
     return [sqlite(join(folder, 'holdfast.db')), ownDatabase(database, run)]

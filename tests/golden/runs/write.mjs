@@ -1,8 +1,8 @@
 /** `node tests/golden/runs/write.mjs` lets release 0.3 write `0.3.db.gz` anew. Run it after adding a case. */
 import fs from 'node:fs'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { gzipSync } from 'node:zlib'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { builtRelease, newStore, releases } from '../stores.mjs'
 import { writeRuns } from './builds.mjs'
 

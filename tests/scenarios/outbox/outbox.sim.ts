@@ -114,7 +114,7 @@ export function outboxScenario(plant: OutboxPlant = {}): (world: World) => void 
       const committed = Array.from({ length: keys }, (_, key) => committedOf(database, key))
       const total = committed.reduce((sum, value) => sum + value, 0)
       const sql = 'SELECT key, value, COUNT(*) AS times FROM effect GROUP BY key, value'
-      for (let effects = 0; effects < total; ) {
+      for (let effects = 0; effects < total;) {
         await sleep(runtime.timers, 1_000)
         const found = database.prepare(sql).all()
         for (const { key, value, times } of found) {

@@ -224,7 +224,7 @@ function inBranches(
 
 /** Two operators who disagree: one lets the saga try again while the other ends it. */
 async function operate(runtime: Runtime, orders: Orders, checker: OutcomeChecker): Promise<void> {
-  for (let isOpen = true; isOpen; ) {
+  for (let isOpen = true; isOpen;) {
     await sleep(runtime.timers, 1_000)
     isOpen = (await untilSuccess(runtime, () => orders.find(parkedId)))?.status !== 'ended'
     const retried = untilSuccess(runtime, () => orders.retry(parkedId))

@@ -17,11 +17,7 @@ import type {
 } from '../../../src/testing/verification/isolation/transaction.ts'
 
 export type StoreKind =
-  | 'serializable'
-  | 'snapshot'
-  | 'stale-snapshot'
-  | 'read-committed'
-  | 'read-uncommitted'
+  'serializable' | 'snapshot' | 'stale-snapshot' | 'read-committed' | 'read-uncommitted'
 
 export interface StoreOptions {
   readonly kind: StoreKind

@@ -1,5 +1,5 @@
 /** Reads a store as an administrator would, without Holdfast. */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { Redis } from 'ioredis'
 import { query } from '../../contract/harness/servers.ts'
 

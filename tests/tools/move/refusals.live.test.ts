@@ -1,7 +1,7 @@
 /** What `holdfast move` refuses, and that nothing has changed afterwards. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { job } from 'holdfast/jobs'
 import { queue } from 'holdfast/messaging'
 import { test } from 'vitest'

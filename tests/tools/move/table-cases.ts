@@ -1,5 +1,5 @@
 /** Events, projections, audit logs and search indexes in a move between two SQL engines. */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { aggregate, auditLog, projection, searchIndex } from 'holdfast/data'
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { mysql } from 'holdfast/drivers/mysql'

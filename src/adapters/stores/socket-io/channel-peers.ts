@@ -6,8 +6,7 @@ import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 
 export type PeerMessage =
-  | { readonly ping: string }
-  | { readonly pong: string; readonly from: string }
+  { readonly ping: string } | { readonly pong: string; readonly from: string }
 
 export interface ChannelPeers {
   onHeads(heads: ReadonlyMap<string, number>): void

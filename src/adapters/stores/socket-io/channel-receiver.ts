@@ -116,7 +116,7 @@ async function readHeads(
   ownId: string,
 ): Promise<Map<string, number>> {
   const heads = new Map<string, number>()
-  for (let start = {}; ; ) {
+  for (let start = {}; ;) {
     // A head that cannot be decrypted becomes NaN, and fails only the reads from its sender.
     const request: TolerantPage = { ...start, limit: headPageSize, keepsUnreadable: true }
     const page = await records.list(headSpace(name), request)

@@ -110,9 +110,7 @@ export interface Ranking {
 
 /** A string is a word, a prefix of words if it ends in `*`, or a phrase if it has spaces. No list is empty. */
 export type TextCondition =
-  | string
-  | { readonly all: readonly TextCondition[] }
-  | { readonly any: readonly TextCondition[] }
+  string | { readonly all: readonly TextCondition[] } | { readonly any: readonly TextCondition[] }
 
 /** A document matches if it meets all of these. */
 export interface SearchConditions {

@@ -323,7 +323,7 @@ export class FairQueue<Item> {
     const { newest } = lane
     if (lane.isNewestFirst && newest && lane.isTooLateAsFirst(newest, nowMs))
       this.#shed(newest, 'late')
-    for (let last = lane.lastInLine; last && lane.isTooLateAsLast(last, nowMs); ) {
+    for (let last = lane.lastInLine; last && lane.isTooLateAsLast(last, nowMs);) {
       if (lane.isNewestFirst || this.#options.isOrdered) this.#shed(last, 'late')
       else lane.isNewestFirst = true
       last = lane.lastInLine

@@ -69,7 +69,7 @@ function nextInZone(zone: TimeZone, local: CronPattern, isInterval: boolean): Du
   const matchFrom = (localMs: number): number => firstMatch(local, localMs)
 
   return (afterMs) => {
-    for (let fromMs = (Math.floor(afterMs / stepMs) + 1) * stepMs; ; ) {
+    for (let fromMs = (Math.floor(afterMs / stepMs) + 1) * stepMs; ;) {
       const offsetMs = zone.offsetMs(fromMs)
       const shiftedMs = isInterval ? undefined : zone.transition(fromMs - dayMs, fromMs)
       if (shiftedMs !== undefined) {

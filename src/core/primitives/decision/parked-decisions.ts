@@ -43,7 +43,7 @@ export async function* listParked<State>(
   const { stored, prefix, endOf } = decisions
   const { limit = Number.POSITIVE_INFINITY, signal } = page
   let after = page.after === undefined ? prefix : endOf(page.after)
-  for (let count = 0; ; ) {
+  for (let count = 0; ;) {
     const batch = await stored.list<State | null, unknown>({ prefix, after, limit: pageMax })
     for (const decision of batch) {
       after = decision.key

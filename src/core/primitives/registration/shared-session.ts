@@ -110,7 +110,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
 
   /** Opens a new session whenever the last one is lost. An `invalid` or `closed` error ends the loop. */
   async function maintainSession(): Promise<void> {
-    for (let failures = 0; !closing.signal.aborted; ) {
+    for (let failures = 0; !closing.signal.aborted;) {
       let session: Session | undefined
       try {
         const opened = await outages.opening.watch(registry())

@@ -6,13 +6,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 export type BranchProtocol = 'tcc' | 'saga' | 'xa' | 'msg'
 
 export type BranchOperation =
-  | 'try'
-  | 'confirm'
-  | 'cancel'
-  | 'action'
-  | 'compensate'
-  | 'commit'
-  | 'rollback'
+  'try' | 'confirm' | 'cancel' | 'action' | 'compensate' | 'commit' | 'rollback'
 
 export interface BranchRequest<Input = unknown> {
   readonly protocol: BranchProtocol

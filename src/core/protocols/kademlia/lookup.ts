@@ -83,7 +83,7 @@ export function lookUp(
   function advance(): void {
     let isComplete = true
     // This member does not count, so that one that joins or leaves finds `bucketSize` others.
-    for (let index = 0, others = 0; index < candidates.length && others < bucketSize; ) {
+    for (let index = 0, others = 0; index < candidates.length && others < bucketSize;) {
       const candidate = candidates[index] as Candidate
       const cannotAsk = state.silentUntilMs.has(candidate.address) || requests === requestsMax
       if (!candidate.isQueried && cannotAsk) {

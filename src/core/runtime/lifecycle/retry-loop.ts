@@ -44,7 +44,7 @@ export async function retryUntilDone<Result>(
 ): Promise<Result> {
   const { outage, signal, backoff, stream, background = false } = options
   let cause: unknown
-  for (let failures = 0; !signal.aborted; ) {
+  for (let failures = 0; !signal.aborted;) {
     try {
       const call = attempt(failures)
       const result = await (options.isLongRunning ? call : outage.watch(call))

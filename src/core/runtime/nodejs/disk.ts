@@ -128,7 +128,7 @@ async function* gunzip(
 ): AsyncGenerator<Uint8Array> {
   const [zlib, { pipeline }] = await Promise.all([import('node:zlib'), import('node:stream')])
   async function* compressed(): AsyncGenerator<Uint8Array> {
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const bytes = await file.readAt(position, 65_536)
       if (bytes.length === 0) return
       position += bytes.length

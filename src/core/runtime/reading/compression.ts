@@ -82,7 +82,7 @@ export async function peekHead(
     yield* chunks
   })()
   const pieces: Uint8Array[] = []
-  for (let seen = 0; seen < length; ) {
+  for (let seen = 0; seen < length;) {
     const next = await source.next()
     if (next.done) break
     pieces.push(next.value)

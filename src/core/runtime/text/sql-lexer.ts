@@ -101,7 +101,7 @@ function escapeStringEnd(sql: string, from: number): number {
 function nestedCommentEnd(sql: string, from: number): number {
   const marks = /\/\*|\*\//g
   marks.lastIndex = from
-  for (let depth = 1; depth > 0; ) {
+  for (let depth = 1; depth > 0;) {
     const mark = marks.exec(sql)
     if (mark === null) return sql.length
     depth += mark[0] === '/*' ? 1 : -1

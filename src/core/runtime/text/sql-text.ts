@@ -54,7 +54,7 @@ export function parameterCount(sql: string): number {
 export function verbOf(sql: string): string {
   let code = sqlCode(sql, 'sqlite').trim()
   if (/^with\b/i.test(code)) {
-    for (let nested = ''; nested !== code; ) {
+    for (let nested = ''; nested !== code;) {
       nested = code
       code = code.replace(/\([^()]*\)/g, ' ')
     }

@@ -18,7 +18,7 @@ interface Globals {
 }
 
 /** Not imports: this file also runs in browsers. */
-const globals = globalThis as Globals
+const globals = globalThis as unknown as Globals
 
 /** Parsing takes more than linear time, and the text may come from the network. */
 export const bigintDigitsMax = 10_000

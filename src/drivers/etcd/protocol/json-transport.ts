@@ -139,7 +139,7 @@ export async function* readLines(
   let parts: Uint8Array[] = []
   let length = 0
   for await (const chunk of chunks) {
-    for (let start = 0; start < chunk.length; ) {
+    for (let start = 0; start < chunk.length;) {
       const end = chunk.indexOf(10, start)
       const part = chunk.subarray(start, end < 0 ? chunk.length : end)
       parts.push(part)

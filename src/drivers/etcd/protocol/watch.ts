@@ -55,7 +55,7 @@ export async function* watchChanges(
 ): AsyncGenerator<EtcdChanges, void> {
   let next = from.revision
   let hasLoggedInAgain = false
-  for (let failures = 0; !signal.aborted && !failover.isClosed(); ) {
+  for (let failures = 0; !signal.aborted && !failover.isClosed();) {
     const { server, moves } = failover.current()
     const stream = new AbortController()
     const abort = (): void => stream.abort()

@@ -13,7 +13,7 @@ const snappyJavaHeadBytes = 16
 function* snappyBlocks(data: Buffer): Iterable<Buffer> {
   const isHeadAt = (at: number): boolean => snappyJavaMagic.equals(data.subarray(at, at + 8))
   if (!isHeadAt(0)) return yield data
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     if (isHeadAt(at)) {
       at += snappyJavaHeadBytes
       continue

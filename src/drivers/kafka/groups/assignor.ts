@@ -70,7 +70,7 @@ export function subscribedTopics(subscription: Uint8Array): string[] {
   const bytes = Buffer.from(subscription)
   const count = bytes.length < 6 ? 0 : bytes.readInt32BE(2)
   const topics: string[] = []
-  for (let at = 6; topics.length < count; ) {
+  for (let at = 6; topics.length < count;) {
     const end = at + 2 + (at + 2 > bytes.length ? 0 : bytes.readUInt16BE(at))
     if (end > bytes.length) return []
     topics.push(bytes.toString('utf8', at + 2, end))

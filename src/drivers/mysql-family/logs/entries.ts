@@ -133,7 +133,7 @@ export function mysqlLogEntries(
       return Number(row?.now_us) / 1_000
     },
     async sweep(log) {
-      for (let hasMore = true; hasMore; ) {
+      for (let hasMore = true; hasMore;) {
         const [rows] = await connection.sized([`log ${log}`], (bytes) =>
           logs.use(log, (handle) =>
             handle.call<[[{ more: number }]?]>(connection, 'holdfast_log_sweep_verified', bytes),

@@ -119,7 +119,7 @@ async function insertRows(
   rows: readonly Values[],
 ): Promise<void> {
   const bytesMax = Number((await connection.settings()).max_allowed_packet) - into.length * 2
-  for (let from = 0; from < rows.length; ) {
+  for (let from = 0; from < rows.length;) {
     const chunk = rows.slice(from, from + chunkLength(rows, from, bytesMax))
     const placeholders = `(${row ?? chunk[0]?.map(() => '?').join()})`
     const allPlaceholders = chunk.map(() => placeholders).join()

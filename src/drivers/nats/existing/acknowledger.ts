@@ -79,7 +79,7 @@ export function acknowledger(
   }
 
   async function run(): Promise<void> {
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       await changed.wait({ timeoutMs: checkEveryMs })
       changed.clear()
       isLast = isStopping

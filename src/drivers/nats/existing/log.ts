@@ -55,7 +55,7 @@ export function existingLog(
     requireWithinLog(log, request, bounds)
     const page: StreamMessage[] = []
     let next = Math.max(offset, bounds.first)
-    for (let bytes = 0, width = 1; next < bounds.end && page.length < limit && bytes < sizeMax; ) {
+    for (let bytes = 0, width = 1; next < bounds.end && page.length < limit && bytes < sizeMax;) {
       // Each request finds the first match from its sequence on, so together they skip none.
       const length = Math.min(width, limit - page.length, bounds.end - next)
       const readAt = (_: unknown, index: number) => streams.message(stream, next + 1 + index)

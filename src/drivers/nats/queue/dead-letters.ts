@@ -19,7 +19,7 @@ export function deadLetterInspection(
   /** Stops at the current end of the stream, because a redriven message may be dead-lettered again immediately. */
   async function* letters(dead: Stream, after: number): AsyncIterable<StreamMessage> {
     const last = (await streams.find(dead))?.state.last_seq ?? 0
-    for (let sequence = after; sequence < last; ) {
+    for (let sequence = after; sequence < last;) {
       const message = await streams.message(dead, sequence + 1)
       if (message === undefined || message.sequence > last) return
       yield message

@@ -91,7 +91,7 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
   })
   listener.signal.addEventListener('abort', onError)
   try {
-    for (let silentMs = 0; silentMs <= silenceMaxMs; ) {
+    for (let silentMs = 0; silentMs <= silenceMaxMs;) {
       await sleep(timers, checkEveryMs, waitOptions)
       silentMs = replication.acknowledge() ? 0 : silentMs + checkEveryMs
       const walBytes = Number(

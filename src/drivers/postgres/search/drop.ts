@@ -31,7 +31,7 @@ export async function dropIndex(connection: PostgresConnection, name: string): P
   const shards = await connection.query<{ id: string }>(MARKERS)
   for (const { id } of shards) {
     for (const sql of deletions) {
-      for (let count = 1; count > 0; )
+      for (let count = 1; count > 0;)
         count = (await connection.query<{ count: number }>(sql, [id]))[0]?.count ?? 0
     }
     await connection.query(UNMARK, [id])

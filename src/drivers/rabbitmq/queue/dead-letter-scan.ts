@@ -151,7 +151,7 @@ async function receive(
   }
   await withTimeout(timers, channel.prefetch(size))
   const { consumerTag } = await withTimeout(timers, channel.consume(queue, onMessage))
-  for (let before = -1; messages.length < size && messages.length > before; ) {
+  for (let before = -1; messages.length < size && messages.length > before;) {
     before = messages.length
     changed.clear()
     await changed.wait({ timeoutMs: quietMs })

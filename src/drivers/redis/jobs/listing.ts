@@ -196,7 +196,7 @@ async function scanTag(runScript: RunScript, page: JobPage, scan: TagScan): Prom
   let { fromMs, toMs } = scan
   let pagePositions: JobPosition[] = []
   let last: JobPosition | undefined
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const values: (string | number)[] = [status, fromMs, toMs, encodeFilter(page), scan.name, after]
     const [matches, cursor]: [[number, string][], string?] = await runScript(tagScanScript, values)
     const positions = matches.map(([changedAtMs, id]) => ({ changedAtMs, id }))

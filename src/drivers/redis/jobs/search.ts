@@ -102,7 +102,7 @@ export function redisJobSearch(scriptsOf: (name: string) => RunScript): JobSearc
     const script = filter.tags === undefined ? statusScript : tagScript
     let after: string[] = []
     let leftMin = Number.POSITIVE_INFINITY
-    for (let stalls = 0; stalls < stallsMax; ) {
+    for (let stalls = 0; stalls < stallsMax;) {
       const [found, left, cursor] = await scriptsOf(name)<ScanReply>(script, [
         ...encodeFilter(filter),
         ...after,

@@ -84,7 +84,7 @@ export function withPrefixMove(
     if ((await readState()) === 'unprefixed') await requireUnused(connection, namespace)
     await setMarkers(connection, redisFormat + 1, `moving ${keyPrefix}`)
     // A scan can miss keys whose slot is migrating, so it is repeated until it finds none.
-    for (let moved = 1; moved > 0; ) {
+    for (let moved = 1; moved > 0;) {
       moved = 0
       for await (const keys of scanNamespaceKeys(connection, namespace)) {
         moved += keys.length

@@ -29,8 +29,7 @@ export interface SentinelSettings {
 }
 
 type AddressMap =
-  | Readonly<Record<string, Address | undefined>>
-  | ((address: string) => Address | null | undefined)
+  Readonly<Record<string, Address | undefined>> | ((address: string) => Address | null | undefined)
 
 interface IoredisOptions {
   readonly name: string

@@ -63,8 +63,7 @@ export const defaultConnectWithinMs = 2_000
 const retryDelayMs = (attempt: number): number => Math.min(50 + attempt * 50, 500)
 
 type OwnedClient =
-  | { readonly io: IoredisClient }
-  | { readonly node: Omit<NodeRedisClient, 'duplicate' | 'options'> }
+  { readonly io: IoredisClient } | { readonly node: Omit<NodeRedisClient, 'duplicate' | 'options'> }
 
 /**
  * The duplicate uses RESP 2, in which both clients return replies of the same shape. It queues nothing while disconnected, so

@@ -73,7 +73,7 @@ export function createMigrationTarget(
     },
     async apply(name) {
       const migration = migrations.find((candidate) => candidate.name === name)
-      for (let progress = await advance(name, ''); progress !== done; ) {
+      for (let progress = await advance(name, ''); progress !== done;) {
         const cursor = await migration?.batch(connection, namespace, progress.slice(1))
         progress = await advance(name, cursor === undefined ? done : `@${cursor}`)
       }

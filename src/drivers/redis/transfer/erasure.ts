@@ -60,7 +60,7 @@ export function redisErasure(context: RedisTransferContext): ErasureAccess {
   }
 
   async function* readChanges(space: string): AsyncIterable<CacheItem> {
-    for (let from: string | undefined = '-'; from !== undefined; ) {
+    for (let from: string | undefined = '-'; from !== undefined;) {
       const page = (await script(changesScript, [changeLogKey(space)], [from])) as Change[]
       for (const [, [, keys]] of page) yield { type: 'change', space, keys }
       from = page.length === 0 ? undefined : `(${page.at(-1)?.[0]}`

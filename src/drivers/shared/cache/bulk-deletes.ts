@@ -34,7 +34,7 @@ export function bulkDeletes(table: CacheTable): Required<Pick<CacheStore, 'clear
   }
   return {
     async clear(space) {
-      for (let after: string | undefined = ''; after !== undefined; ) {
+      for (let after: string | undefined = ''; after !== undefined;) {
         const keys = await table.keysAfter(space, after)
         if (keys.length > 0) await table.remove(space, keys)
         after = keys[deletesMax - 1]

@@ -167,7 +167,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
 
   async function run(): Promise<void> {
     const { signal } = leaving
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       changed.clear()
       try {
         const heartbeat = assigned.heartbeat(() => signal.aborted)

@@ -112,7 +112,7 @@ export function createLogReader(options: {
     let after = start
     let heldSinceMs: number | undefined
     try {
-      for (let polls = 0; !signal?.aborted; ) {
+      for (let polls = 0; !signal?.aborted;) {
         changed.clear()
         const nowMs = clock.monotonicMs()
         if (nowMs >= endMs && polls > 0) break

@@ -214,7 +214,7 @@ async function translate(
     )
     if (isCovered(later)) last = later
   }
-  for (let { position } = last; ; ) {
+  for (let { position } = last; ;) {
     const { entries } = await store.read(log, partition, position, { limit: 1_000 })
     const covered = entries.filter(isCovered).at(-1)
     if (covered === undefined) return position

@@ -24,7 +24,7 @@ export function postgresJournalValues(
   placeOf: ValueColumn['placeOf'],
 ): StoredValues {
   return async function* (current) {
-    for (let last = { key: '', position: 0 }; ; ) {
+    for (let last = { key: '', position: 0 }; ;) {
       const values = [current ?? null, last.key, last.key, last.position]
       const { rows } = await database.run({ text: page, values })
       for (const row of rows) {

@@ -103,7 +103,7 @@ export async function* tableRows(
     ...expressions.map((expression, index) => `${expression} AS n${index}`),
   ]
   const keyColumns = keys.map((key) => `t.${key}`)
-  for (let last: PartValue[] | undefined; ; ) {
+  for (let last: PartValue[] | undefined; ;) {
     const after = last && afterKey(database, keyColumns, last)
     const where = after ? `WHERE ${after.text}` : ''
     const { rows } = await database.run({

@@ -100,7 +100,7 @@ export async function deleteRows(
     mysql: `delete from ${table} where ${condition} limit ${rowsMax}`,
     postgres: `delete from ${table} where ctid = any(array(select ctid from ${table} where ${condition} limit ${rowsMax}))`,
   }[store.dialect]
-  for (let removed = rowsMax; removed >= rowsMax; ) removed = await store.change(text, values)
+  for (let removed = rowsMax; removed >= rowsMax;) removed = await store.change(text, values)
 }
 
 export function clearSqlCache(store: SqlStore): Promise<void> {

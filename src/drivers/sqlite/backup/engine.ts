@@ -108,7 +108,7 @@ export function sqliteBackup(
 function createLogFollower({ call, close }: ReaderProcess): LogFollower {
   return {
     async copyBase(write, signal) {
-      for (let position = 0; ; ) {
+      for (let position = 0; ;) {
         signal.throwIfAborted()
         const chunk = await call('base', position)
         if (chunk.length === 0) return { sinceMs: (await call('mark')) + 1, facts: {} }

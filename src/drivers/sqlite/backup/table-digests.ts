@@ -44,7 +44,7 @@ function digestTable(
   const next = page(`WHERE (${keys}) > (${keys.map(() => '?')})`)
   const hash = createHash('sha256')
   let count = 0
-  for (let { rows } = page('').run([]); rows.length > 0; ) {
+  for (let { rows } = page('').run([]); rows.length > 0;) {
     for (const value of rows.flatMap((row) => Object.values(row))) {
       const content = value instanceof Uint8Array ? value : String(value)
       hash.update(`${value === null ? 'null' : typeof value} ${content.length}:`).update(content)

@@ -54,7 +54,7 @@ export function createWalFollower(
   let readerState = ''
 
   function readIndex(): WalIndex {
-    for (const endMs = performance.now() + 10_000; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + 10_000; performance.now() < endMs;) {
       const index = files.readIndex()
       if (index) return index
       // SQLite waits for the writer, or repairs what it left when it died.

@@ -83,7 +83,7 @@ async function stage(file: SqlFile): Promise<string> {
       { sql: 'REPLACE INTO holdfast_upgrade_counter_space VALUES (?1, ?2)', parameters },
     ])
   }
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const rows = await read(
       `SELECT place, namespace, version, space, key, value FROM (
          SELECT *, sum(length(value)) OVER (ORDER BY place) - length(value) AS before FROM (

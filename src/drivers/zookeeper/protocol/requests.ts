@@ -30,11 +30,7 @@ export interface Node {
  * deleted by the server some time after its last child.
  */
 export type NodeKind =
-  | 'persistent'
-  | 'sequential'
-  | 'ephemeral'
-  | 'ephemeral-sequential'
-  | 'container'
+  'persistent' | 'sequential' | 'ephemeral' | 'ephemeral-sequential' | 'container'
 
 export type Change =
   | {

@@ -187,7 +187,7 @@ async function* readLines(
   let position = await findLineStart(read, start, end)
   // It reads a little beyond `end`, where the last line ends.
   const readNext = () => read(position, Math.min(pieceBytes, Math.abs(end - position) + 4_096))
-  for (let next = position < end ? readNext() : undefined; next !== undefined; ) {
+  for (let next = position < end ? readNext() : undefined; next !== undefined;) {
     const bytes: Uint8Array = await next
     // Where the first line of the next split begins, or -1 if that is not in this piece.
     const last = nextLineStart(bytes, Math.max(0, end - 1 - position))
@@ -201,7 +201,7 @@ async function* readLines(
 /** The first position from `from` on at which a line begins; `limit` or more if there is none before it. */
 export async function findLineStart(read: ReadAt, from: number, limit: number): Promise<number> {
   if (from === 0) return 0
-  for (let position = from - 1, length = 4_096; position < limit; ) {
+  for (let position = from - 1, length = 4_096; position < limit;) {
     const bytes = await read(position, length)
     const offset = nextLineStart(bytes)
     // The last byte is read again, because it may be the first half of CRLF.

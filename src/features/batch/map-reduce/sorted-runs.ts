@@ -15,8 +15,7 @@ export interface Entry {
 
 /** A run is stored inline if it fits into the record of its task, and otherwise as blocks numbered from 0. */
 export type SortedRun =
-  | { readonly text: string }
-  | { readonly prefix: string; readonly blocks: number }
+  { readonly text: string } | { readonly prefix: string; readonly blocks: number }
 
 export type WriteRun = (
   batches: AsyncIterable<Iterable<Entry>> | Iterable<Entry>[],

@@ -35,12 +35,10 @@ export type OptionalExport = 'combine' | 'schema' | 'from'
 
 /** `entries` counts `k` lines, so that a task whose output was cut short cannot go unnoticed. */
 export type MapSummary =
-  | { readonly counts: SplitCounts; readonly entries: number }
-  | { readonly failure: Failure }
+  { readonly counts: SplitCounts; readonly entries: number } | { readonly failure: Failure }
 
 export type ReduceSummary =
-  | { readonly entries: number; readonly results: number }
-  | { readonly failure: Failure }
+  { readonly entries: number; readonly results: number } | { readonly failure: Failure }
 
 /** Encodes a key as ASCII, so that Spark's byte order equals JavaScript's order by UTF-16 code units. */
 export function encodeKey(key: string): string {

@@ -187,7 +187,7 @@ export async function awaitRecord<Value extends object>(
   const stopListening = watchKey(runtime, records, address, changes.notify)
   const longWaitTimer = waitsLong && timers.schedule(longWaitMs, waitsLong, { background: true })
   try {
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       if (signal.aborted) throw abortError(signal)
       changes.clear()
       let pauseMs = withJitterMs(pollMs, 0.2, random, 'meeting-poll')

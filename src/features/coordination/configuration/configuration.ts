@@ -249,7 +249,7 @@ export function createConfiguration<Value>(
       signal,
     })
     // Not the loop's own pause after a failure: a corrected value must be read as soon as it is announced.
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       changes.clear()
       try {
         await reads.track(poll(records))

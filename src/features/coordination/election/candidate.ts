@@ -83,7 +83,7 @@ export function createCandidate(node: HoldfastNode, options: CandidateOptions): 
 
   async function campaign(holder: LeaseHolder, pauseMsMin: number): Promise<void> {
     const signal = resigning
-    for (let shortTerms = 0; !signal.aborted; ) {
+    for (let shortTerms = 0; !signal.aborted;) {
       try {
         const lease = await holder.acquire(prefix.slice(0, -1), { signal })
         const sinceMs = clock.monotonicMs()

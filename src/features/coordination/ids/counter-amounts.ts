@@ -48,7 +48,7 @@ export async function recordAmount(
 
   /** @returns the version of the record, if no other call relies on it. */
   async function write(): Promise<bigint | undefined> {
-    for (let waitedMs = 0; ; ) {
+    for (let waitedMs = 0; ;) {
       const version = await records.put({ ...record, expected: 'absent' })
       if (version !== undefined) return version
       // In this order, because the record can change until the id is applied.

@@ -47,7 +47,7 @@ export const sequenceRecords: { readonly space: string; readonly key: string } =
 /** After a restore: moves every sequence on, including those that the restored store has never seen. */
 export async function skipSequences(records: RecordStore, skip: number): Promise<void> {
   await records.add(space, floorKey, { by: skip })
-  for (let from = {}; ; ) {
+  for (let from = {}; ;) {
     const page = await records.list(space, { ...from, limit: 100 })
     for (const { key } of page) if (key !== floorKey) await records.add(space, key, { by: skip })
     if (page.length === 0) return

@@ -61,7 +61,7 @@ export function createWorkerReservations(options: WorkerReservationsOptions): Wo
 
   async function readAll(): Promise<Map<number, Pick<WorkerReservation, 'untilMs' | 'version'>>> {
     const reservations = new Map<number, Pick<WorkerReservation, 'untilMs' | 'version'>>()
-    for (let after = prefix; ; ) {
+    for (let after = prefix; ;) {
       const page = await records.list(space, { after, limit: pageMax })
       for (const { key, value, version } of page) {
         if (!key.startsWith(prefix)) return reservations

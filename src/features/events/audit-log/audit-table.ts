@@ -147,7 +147,7 @@ export async function* readRows(
 ): AsyncIterable<Row> {
   const text = `SELECT number, at, entry, proof FROM holdfast_audit
     WHERE name = ? AND number > ? ORDER BY number LIMIT ${pageMax}`
-  for (let last = after; ; ) {
+  for (let last = after; ;) {
     const { rows } = await database.run({ text, values: [path, last] })
     for (const { number, at, entry, proof } of rows) {
       last = Number(number)

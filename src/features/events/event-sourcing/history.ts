@@ -32,7 +32,7 @@ async function* readCommands(
   const lastErasure = `SELECT max(e.revision) AS revision ${stream} AND ${isErasureSql}`
   const [erasure] = await store.query(lastErasure, store.path, key, after)
   const page = `SELECT revision, id, events, at ${stream} ORDER BY revision LIMIT ${pageMax}`
-  for (let revision = Number(erasure?.revision ?? after); ; ) {
+  for (let revision = Number(erasure?.revision ?? after); ;) {
     const rows = await store.query(page, store.path, key, revision)
     for (const row of rows) {
       revision = Number(row.revision)

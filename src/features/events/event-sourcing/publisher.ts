@@ -151,7 +151,7 @@ export function createPublisher<Event>(
     const unlisten = await store.listen(wakes.notify)
     try {
       let cursor = await health.watch(checkpoint.read())
-      for (let emptyPolls = 0; isHeld(); ) {
+      for (let emptyPolls = 0; isHeld();) {
         wakes.clear()
         const { commands, isLast } = await health.watch(store.read(cursor))
         if (!isHeld()) return

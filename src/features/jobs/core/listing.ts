@@ -117,7 +117,7 @@ async function* listPages(
 ): AsyncGenerator<StoredJob, undefined> {
   requireTagSupport(store, name, first.tags)
   const size = createPageSize(first.limit)
-  for (let page = first; ; ) {
+  for (let page = first; ;) {
     if (signal?.aborted) throw abortedWaitError(signal)
     const reading = store.list(name, { ...page, limit: size.current })
     const { jobs, next } = await size.read(reading, (listing) => jobLengths(listing.jobs))

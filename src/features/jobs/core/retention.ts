@@ -151,7 +151,7 @@ class Trimmer {
     try {
       const { admin } = await this.#open()
       for (const status of statuses) {
-        for (let hasMore = true; hasMore; ) {
+        for (let hasMore = true; hasMore;) {
           const beganMs = this.#nowMs()
           const keep = Math.max(this.#limitOf(status) as number, protectedUntilMs.length)
           const isPartial = await admin?.trim(this.#options.name, status, keep)

@@ -38,9 +38,7 @@ import { completeChild, StopListener } from './stop-request.ts'
 import type { JobHandler } from './types.ts'
 
 type HandlerOutcome =
-  | { readonly end: StoredEnd; readonly result: unknown }
-  | { readonly laterMs: number }
-  | Failure
+  { readonly end: StoredEnd; readonly result: unknown } | { readonly laterMs: number } | Failure
 
 /** A job that this process cannot decode is delayed by half of its age, in the hope that another process can. */
 const skipDelayMs = { min: 1_000, max: 60_000, share: 0.5 } as const

@@ -230,7 +230,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
     }),
     async *list(page) {
       requirePage(page)
-      for (let { after = '', limit: left = Number.POSITIVE_INFINITY } = page ?? {}; left > 0; ) {
+      for (let { after = '', limit: left = Number.POSITIVE_INFINITY } = page ?? {}; left > 0;) {
         const limit = Math.min(left, 200)
         const stored = await limitRead(node, page?.signal, async () =>
           (await open()).list(space, { ...(after !== '' && { after }), limit }),

@@ -48,7 +48,7 @@ async function findPostponedCall(
   await probe.catchUp()
   if (probe.halted !== undefined || probe.end !== undefined) return undefined
   missing = missing.filter(({ key }) => !probe.calls.has(key))
-  for (let newCalls = 0; newCalls < newCallsMax && missing.length > 0 && pending.size > 0; ) {
+  for (let newCalls = 0; newCalls < newCallsMax && missing.length > 0 && pending.size > 0;) {
     const call = [...pending].reduce((first, other) =>
       endAt(other) < endAt(first) ? other : first,
     )

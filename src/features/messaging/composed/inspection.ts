@@ -77,7 +77,7 @@ function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspectio
       },
       lost() {},
     })
-    for (let before = -1; handled < count && failure === undefined && before !== handled; ) {
+    for (let before = -1; handled < count && failure === undefined && before !== handled;) {
       before = handled
       changed.clear()
       await changed.wait({ timeoutMs: quietMs })

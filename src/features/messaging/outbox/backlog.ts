@@ -28,7 +28,7 @@ export async function listOutboxes(database: Database, namespace: string): Promi
   const text =
     'SELECT outbox, reason FROM holdfast_outbox WHERE outbox > ? ORDER BY outbox, seq LIMIT 1'
   const names: string[] = []
-  for (let after = prefix; names.length < namesMax; ) {
+  for (let after = prefix; names.length < namesMax;) {
     const [row] = (await database.run({ text, values: [after] })).rows
     if (row === undefined || !textOf(row.outbox).startsWith(prefix)) break
     after = textOf(row.outbox)

@@ -35,7 +35,7 @@ export function createDeadLetterMethods(
     const database = await open()
     let remaining = page?.limit ?? Number.POSITIVE_INFINITY
     let isSkipping = page?.after !== undefined
-    for (let after: OutboxRow['seq'] = 0; remaining > 0; ) {
+    for (let after: OutboxRow['seq'] = 0; remaining > 0;) {
       const { rows } = await database.run(selectDead(path, after, pageMax))
       for (const row of rows.map(parseRow)) {
         after = row.seq

@@ -167,7 +167,7 @@ export class DeadRows {
       database.run(moveRow(database.dialect, `${path}.dead`, path, row, null))
     this.#epoch += 1
     this.#heads.clear()
-    for (let after: SqlValue | undefined = 0; after !== undefined; ) {
+    for (let after: SqlValue | undefined = 0; after !== undefined;) {
       const rows: OutboxRow[] = (await database.run(selectDead(path, after, pageMax))).rows.map(
         parseRow,
       )

@@ -40,9 +40,7 @@ export interface DeadLetter {
 
 /** Selects dead letters: by id, all current ones, or by a predicate. */
 export type Redriven =
-  | readonly string[]
-  | 'all'
-  | ((letter: DeadLetter) => boolean | Promise<boolean>)
+  readonly string[] | 'all' | ((letter: DeadLetter) => boolean | Promise<boolean>)
 
 export interface RedriveOptions {
   /** Dead letters to move in each `everyMs`. 1 to 1_000. */

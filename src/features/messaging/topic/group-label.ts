@@ -18,7 +18,7 @@ export async function claimLabel(
 ): Promise<string> {
   const label = `${topic}.${group}`
   const value = JSON.stringify({ topic, group })
-  for (let number = 1; ; ) {
+  for (let number = 1; ;) {
     const key = number === 1 ? label : `${[...label].slice(0, stemMax).join('')}~${number}`
     const record = await records.get(space, key)
     if (record?.value === value) return key

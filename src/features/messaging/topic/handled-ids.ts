@@ -57,7 +57,7 @@ export async function loadHandledIds(
     newest.lastMs >= fromMs
   const covered = isUsable ? newest.position : undefined
   const ids = new HandledIds(snapshots, isUsable ? stored : undefined)
-  for (let after = covered ?? (await store.at(log, partition, new Date(fromMs))); ; ) {
+  for (let after = covered ?? (await store.at(log, partition, new Date(fromMs))); ;) {
     signal.throwIfAborted()
     // A snapshot usually ends right before the first entry.
     const limit = after === covered ? 1 : pageMax

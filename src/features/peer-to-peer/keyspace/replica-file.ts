@@ -98,7 +98,7 @@ async function openFile(
       'SELECT key, versions FROM entries WHERE shard = ?1 AND key > ?2 ORDER BY key LIMIT 200'
     const entries: Entry[] = []
     const outdated: Entry[] = []
-    for (let after: SqlValue | undefined = ''; after !== undefined; ) {
+    for (let after: SqlValue | undefined = ''; after !== undefined;) {
       const rows = await queryRows('read', statement(sql, shard, after))
       for (const row of rows) {
         const key = JSON.parse(String(row.key)) as string

@@ -96,7 +96,7 @@ export async function planRecovery(
 
   async function* readPieces(nameOf: typeof logName, count: number): AsyncIterable<Uint8Array> {
     const ahead: Promise<{ head: Partial<LogHead>; bytes: Uint8Array }>[] = []
-    for (let requested = 0; intactMs < atMs; ) {
+    for (let requested = 0; intactMs < atMs;) {
       signal.throwIfAborted()
       while (ahead.length < piecesAhead && requested < count) {
         requested += 1

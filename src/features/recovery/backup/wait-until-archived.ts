@@ -70,7 +70,7 @@ async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Pro
   const stalledMs = Math.max(3 * settings.logEveryMs, 3_000)
   /** When that check last ran. */
   let checkedMs = grownMs
-  for (let mismatches = 0; ; ) {
+  for (let mismatches = 0; ;) {
     const latestMs = await backup.latestMs()
     if (latestMs > afterMs) {
       afterMs = latestMs

@@ -83,7 +83,7 @@ export function createReplicatedDatabase<Tx>(
       checkOptionNames(node, callSubject, options, transactionNames)
       if (options.isolation !== undefined) requireOneOf('isolation', options.isolation, isolations)
       return calls.run(options.signal, async (signal) => {
-        for (const endMs = deadlineMs(); ; ) {
+        for (const endMs = deadlineMs(); ;) {
           const route = await monitor.waitForRoute(endMs, signal)
           const done = await route.transaction(work, { ...options, signal })
           if (done !== undefined) return done.result

@@ -103,7 +103,7 @@ function createCommitConfirmer(
   }
 
   async function poll(): Promise<void> {
-    for (let misses = 0; waiters.size > 0; ) {
+    for (let misses = 0; waiters.size > 0;) {
       // Standbys usually confirm within a poll or two, so only later polls pause.
       if (misses > 2) await sleep(timers, Math.min(misses - 2, 50))
       const batch = [...waiters]

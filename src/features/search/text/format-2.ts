@@ -140,7 +140,7 @@ function locate(
   function markCharacters(run: string, offset: number): void {
     let previous: string | undefined
     let previousStart = 0
-    for (let start = 0; start < run.length; ) {
+    for (let start = 0; start < run.length;) {
       const end = characterEnd(run, start)
       const character = fold(run.slice(start, end))
       if (isWanted(character)) spans.push([offset + start, offset + end])

@@ -60,7 +60,7 @@ export function eachUnit(
   const text = normalizeSeparators(original)
   const isPlain = isAscii(text)
   const pattern = isPlain ? asciiUnits : units
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     pattern.lastIndex = at
     const match = pattern.exec(text)
     if (match === null) return

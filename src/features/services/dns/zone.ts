@@ -68,7 +68,7 @@ export function answerQuery(
 function encodeWithin(response: DnsMessage, bytesMax: number): Uint8Array {
   let bytes = writeMessage(response)
   if (bytes.length > bytesMax) bytes = writeMessage({ ...response, additionals: [] })
-  for (let { answers } = response; bytes.length > bytesMax && answers.length > 0; ) {
+  for (let { answers } = response; bytes.length > bytesMax && answers.length > 0;) {
     answers = answers.slice(0, Math.floor((answers.length * bytesMax) / (bytes.length + 1)))
     bytes = writeMessage({ ...response, answers, additionals: [], isTruncated: true })
   }

@@ -20,7 +20,7 @@ export function routeTable<Value>(
   }
   return (path) => {
     let match = exact.get(path) ?? prefixes.get(path)
-    for (let end = longest + 1; match === undefined && end > 0; ) {
+    for (let end = longest + 1; match === undefined && end > 0;) {
       end = path.lastIndexOf('/', end - 1)
       match = prefixes.get(path.slice(0, end))
     }

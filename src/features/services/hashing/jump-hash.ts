@@ -55,7 +55,7 @@ const multiplier: Hash64 = { high: 0x27bb2ee6, low: 0x87b0b0fd }
 /** @returns 0 to `count` − 1. */
 export function jumpBucket({ high, low }: Hash64, count: number): number {
   let bucket = -1
-  for (let next = 0; next < count; ) {
+  for (let next = 0; next < count;) {
     bucket = next
     // The key times the multiplier, plus 1, modulo 2^64.
     const crossed = Math.imul(low, multiplier.high) + Math.imul(high, multiplier.low)

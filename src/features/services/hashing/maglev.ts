@@ -67,7 +67,7 @@ export function maglevTable(orders: readonly Permutation[], places: number): Int
   const next = orders.map(({ offset }) => offset)
   const credit = orders.map(() => 0)
   const heaviest = Math.max(...orders.map(({ weight }) => weight))
-  for (let filled = 0; ; ) {
+  for (let filled = 0; ;) {
     for (const [index, { skip, weight }] of orders.entries()) {
       credit[index] = (credit[index] ?? 0) + weight / heaviest
       if ((credit[index] ?? 0) < 1) continue

@@ -82,7 +82,7 @@ export class RpcResponse implements ResponseReader {
     this.hasBody = true
     if (this.result !== undefined || this.#protocol === 'grpc') return
     const bytes = this.#protocol === 'grpc-web-text' ? this.#fromBase64(chunk) : chunk
-    for (let at = 0; at < bytes.length && this.result === undefined; ) {
+    for (let at = 0; at < bytes.length && this.result === undefined;) {
       if (this.#prefixBytes < 5) {
         const byte = bytes[at++] ?? 0
         if (this.#prefixBytes++ === 0) this.#flags = byte

@@ -207,7 +207,7 @@ export async function withBufferedBody(request: FetchRequest): Promise<FetchRequ
   const rest = (request.body as AsyncIterable<Uint8Array<ArrayBuffer>>)[Symbol.asyncIterator]()
   const chunks: Uint8Array<ArrayBuffer>[] = []
   // Text and bytes come as one chunk, and are in memory already.
-  for (let sizeBytes = 0; sizeBytes <= readAheadBytesMax || chunks.length < 2; ) {
+  for (let sizeBytes = 0; sizeBytes <= readAheadBytesMax || chunks.length < 2;) {
     const { done, value } = await rest.next()
     if (done) {
       const body = chunks.length === 1 ? chunks[0] : new Blob(chunks)

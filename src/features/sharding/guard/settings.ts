@@ -18,14 +18,7 @@ import type { ShardSet } from '../map/shard-map.ts'
 import { tableIndex } from '../map/table-shards.ts'
 
 export type Variable =
-  | 'keys'
-  | 'tables'
-  | 'recent'
-  | 'earlier'
-  | 'moving'
-  | 'log'
-  | 'scope'
-  | 'version'
+  'keys' | 'tables' | 'recent' | 'earlier' | 'moving' | 'log' | 'scope' | 'version'
 
 /** No key contains this, because its parts are not empty. */
 export const listSeparator: string = keySeparator.repeat(2)

@@ -62,7 +62,7 @@ export function createReadRouter<Tx>(
     })
     const read = { ...given, atLeast: latest(given.atLeast, written) }
     const needsPrimary = read.atLeast !== undefined && includes(read.atLeast, primaryOnly)
-    for (const tried: Replica<Tx>[] = []; !needsPrimary && tried.length < replicasTriedMax; ) {
+    for (const tried: Replica<Tx>[] = []; !needsPrimary && tried.length < replicasTriedMax;) {
       const replica = pool.pick(read.atLeast, tried)
       if (replica === undefined) break
       tried.push(replica)

@@ -46,7 +46,7 @@ export function createOwnerIndex(
         expiresInMs: ttlMs,
       }
       // An unconditional write, made of compare-and-set: an existing entry is replaced, which extends its expiry.
-      for (let expected: bigint | 'absent' = 'absent'; ; ) {
+      for (let expected: bigint | 'absent' = 'absent'; ;) {
         const written = await records.put({ ...entry, expected })
         if (written !== undefined) break
         expected = (await records.get(space, entry.key))?.version ?? 'absent'
@@ -114,7 +114,7 @@ async function* pages(
   prefix: string,
   limit: number,
 ): AsyncGenerator<readonly StoredRecord[]> {
-  for (let after: string | undefined = prefix; after !== undefined; ) {
+  for (let after: string | undefined = prefix; after !== undefined;) {
     const listed: readonly StoredRecord[] = await records.list(space, {
       ...(after !== '' && { after }),
       limit,

@@ -20,12 +20,7 @@ import {
 import type { Claims, SessionStorage } from './session-store.ts'
 
 export type RefusalReason =
-  | 'not-authentic'
-  | 'unknown'
-  | 'expired'
-  | 'logged-out'
-  | 'renewed'
-  | 'replayed'
+  'not-authentic' | 'unknown' | 'expired' | 'logged-out' | 'renewed' | 'replayed'
 
 export interface SessionLookup {
   /** `renewed`: the id before the last `renew`, in its grace period. `replayed`: a token that was replaced long ago. */

@@ -36,7 +36,7 @@ export async function findTransactions(
   const stored = decisions(node.runtime, await node.port('records'))
   const views: DurableView<End<unknown>>[] = []
   for (const prefix of prefixes) {
-    for (let after = prefix; ; ) {
+    for (let after = prefix; ;) {
       const [next] = await stored.list({ prefix, after, limit: 1 })
       if (next === undefined) break
       const [, name] = next.key.split('/')

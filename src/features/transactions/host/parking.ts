@@ -116,7 +116,7 @@ export function resumeParked<State>(
   async function search(): Promise<void> {
     if ((await records.get(resumedSpace, prefix)) !== undefined) return
     let isComplete = true
-    for (let after = series; ; ) {
+    for (let after = series; ;) {
       if (runner.isDraining) return
       const [batch] = await records.list(indexSpace, { after, limit: 1 })
       if (!batch?.key.startsWith(series)) break

@@ -100,9 +100,7 @@ interface KeyCall {
 
 /** A new attempt, the stored response, or `undefined` if another attempt is in progress. */
 type ClaimResult =
-  | { readonly attempt: KeyAttempt }
-  | { readonly response: StoredResponse }
-  | undefined
+  { readonly attempt: KeyAttempt } | { readonly response: StoredResponse } | undefined
 
 export const keySpace = 'idempotency'
 /** For polling the response of another process. */

@@ -98,7 +98,7 @@ function prefixOf(key: string): string {
 /** Costs one read for each name or tenant, however many keys they have. */
 async function firstOfEachPrefix(records: RecordStore): Promise<StoredRecord[]> {
   const found: StoredRecord[] = []
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const [first] = await list(records, after, 1)
     if (first === undefined) return found
     found.push(first)

@@ -113,7 +113,7 @@ function verdictsOf({ text, json, plainText }: Body, isInspected: boolean): unkn
 
 /** An envelope may hold the result. Whatever lies deeper than that is data, such as the results of earlier attempts. */
 function outermostResults(json: unknown): unknown[] {
-  for (let level = [json]; level.length > 0; ) {
+  for (let level = [json]; level.length > 0;) {
     const members = level.flatMap((value) =>
       typeof value === 'object' && value !== null ? Object.entries(value) : [],
     )

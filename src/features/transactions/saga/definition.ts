@@ -61,8 +61,7 @@ export interface SagaDefinition<Input, Results> extends SagaPlan {
 }
 
 export type Branch<Input, Results, Result = unknown> =
-  | SagaStep<Input, Results, Result>
-  | NestedOptions
+  SagaStep<Input, Results, Result> | NestedOptions
 
 /** The steps of another saga become steps of this one, named `outer:inner`. See docs/internals/design/transactions.md. */
 export interface NestedOptions {

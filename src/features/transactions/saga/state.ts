@@ -86,13 +86,7 @@ export interface StepState {
 
 /** A `failed` step is not run again, and is compensated only if it has `doubt`. An operator has resolved a `skipped` one. */
 export type StepStatus =
-  | 'waiting'
-  | 'running'
-  | 'done'
-  | 'failed'
-  | 'undoing'
-  | 'undone'
-  | 'skipped'
+  'waiting' | 'running' | 'done' | 'failed' | 'undoing' | 'undone' | 'skipped'
 
 export type RollbackCause =
   | { readonly kind: 'refused'; readonly step: string; readonly reason: string }

@@ -26,9 +26,7 @@ export interface Call {
 }
 
 export type Move =
-  | Call
-  | { readonly kind: 'end'; readonly outcome: StoredOutcome }
-  | { readonly kind: 'park' }
+  Call | { readonly kind: 'end'; readonly outcome: StoredOutcome } | { readonly kind: 'park' }
 
 export function initialState(
   plan: SagaPlan,

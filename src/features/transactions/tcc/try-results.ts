@@ -51,7 +51,7 @@ export async function loadResults({ node, state }: Round): Promise<void> {
   if (state.steps.length <= inlineBranchesMax) return
   const records = await node.port('records')
   const prefix = `${state.gid}/`
-  for (let after: string | undefined = prefix; after?.startsWith(prefix); ) {
+  for (let after: string | undefined = prefix; after?.startsWith(prefix);) {
     const range: { after: string; limit: number } = { after, limit: 200 }
     const page = await withStoreRetries(node.runtime, () => records.list(resultSpace, range))
     for (const { key, value } of page) {

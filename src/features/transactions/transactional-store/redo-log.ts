@@ -76,7 +76,7 @@ const staleError = (): Conflict => new Conflict('the store has changed since thi
 export async function recover(context: LogContext): Promise<{ table: Table; log: RedoLog }> {
   const head = await readHead(context)
   const table: Table = new Map()
-  for (let page: { after?: string } | undefined = {}; page !== undefined; ) {
+  for (let page: { after?: string } | undefined = {}; page !== undefined;) {
     const batch = await context.records.list(`store/${context.name}`, { ...page, limit: pageSize })
     for (const { key, value } of batch) {
       const { sequence, text } = JSON.parse(value) as StoredValue

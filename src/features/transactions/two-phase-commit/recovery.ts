@@ -144,7 +144,7 @@ export async function* searchOwner(
   const prefixes = names.map((name) => commitKey(name, id.label))
   for (const key of prefixes) if (owns(await log.find(key))) return key
   for (const prefix of prefixes) {
-    for (let after: string | undefined = prefix; after !== undefined; ) {
+    for (let after: string | undefined = prefix; after !== undefined;) {
       const page: readonly StoredCommit[] = await log.list({ prefix, after, limit: pageLength })
       const record = page.find(owns)
       if (record !== undefined) return record.key
@@ -157,7 +157,7 @@ export async function* searchOwner(
 
 async function storedNames(log: Decisions): Promise<readonly string[]> {
   const names: string[] = []
-  for (let after = commitPrefix; ; ) {
+  for (let after = commitPrefix; ;) {
     const [next] = await log.list({ prefix: commitPrefix, after, limit: 1 })
     if (next === undefined) return names
     const [, name = ''] = next.key.split('/')

@@ -50,7 +50,7 @@ export function chunkSpace(records: RecordStore, space: string): ChunkSpace {
     has: (number) => exists(`${number}/0`),
     async read(number, onRow) {
       const chunks: ChunkRecord[] = []
-      for (let rest = '', isDone = false; !isDone; ) {
+      for (let rest = '', isDone = false; !isDone;) {
         const key = `${number}/${chunks.length}`
         const record = await records.get(space, key)
         if (record === undefined) {
@@ -87,7 +87,7 @@ export function chunkSpace(records: RecordStore, space: string): ChunkSpace {
       await Promise.all(chunks.map(remove))
     },
     async sweep(isGarbage) {
-      for (let page = await records.list(space, { limit: 8 }); page.length > 0; ) {
+      for (let page = await records.list(space, { limit: 8 }); page.length > 0;) {
         for (const record of page) {
           if (isGarbage(BigInt(record.key.slice(0, record.key.indexOf('/'))))) await remove(record)
         }

@@ -63,13 +63,7 @@ export interface Plan {
 }
 
 export type ReplicaState =
-  | 'starting'
-  | 'ready'
-  | 'unready'
-  | 'resting'
-  | 'quarantined'
-  | 'stopping'
-  | 'stopped'
+  'starting' | 'ready' | 'unready' | 'resting' | 'quarantined' | 'stopping' | 'stopped'
 
 export interface ReplicaReport {
   readonly id: string

@@ -238,7 +238,7 @@ async function* loggedValues(logs: LogStore, names: readonly string[]): ReturnTy
     const { partitions } = await logs.declare(log, {})
     for (let partition = 0; partition < partitions; partition += 1) {
       const end = (await logs.read(log, partition, 'newest', { limit: 1 })).next
-      for (let after = 'oldest'; after === 'oldest' || after < end; ) {
+      for (let after = 'oldest'; after === 'oldest' || after < end;) {
         const { entries, next } = await logs.read(log, partition, after, { limit: 100 })
         for (const { id, key = '', body } of entries)
           yield { place: ['log', log, id, key], stored: body }

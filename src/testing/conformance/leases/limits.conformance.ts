@@ -128,7 +128,7 @@ export const limitCases: readonly LeaseCase[] = [
 
 async function listNames(store: LeaseStore, prefix: string): Promise<readonly string[]> {
   const names = new Set<string>()
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const page = await store.inspection?.list(prefix, after === undefined ? {} : { after })
     check(page !== undefined, 'there is a list')
     for (const name of page.names) names.add(name)

@@ -49,7 +49,7 @@ export const readingCases: readonly LogCase[] = [
           ...sizes.map((size, index) => ({ id: `${index}`, body: `"${'x'.repeat(size)}"` })),
         )
         const read: StoredEntry[] = []
-        for (let after = 'oldest'; read.length < sizes.length; ) {
+        for (let after = 'oldest'; read.length < sizes.length;) {
           const page = await store.read(log, 0, after, {
             limit: 100,
             sizeMax: 100_000,

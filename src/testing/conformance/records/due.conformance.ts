@@ -19,7 +19,7 @@ export const dueCases: readonly RecordCase[] = [
       const takers = [store, await another(), await another(), await another()]
       const taken: StoredRecord[] = []
       const work = async (taker: typeof store) => {
-        for (let misses = 0; misses < 3; ) {
+        for (let misses = 0; misses < 3;) {
           const { records } = await taker.take(space, { limit: 7, holdMs: 60_000 })
           check(records.length <= 7, `${records.length} with a limit of 7`)
           taken.push(...records)

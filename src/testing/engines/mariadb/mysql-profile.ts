@@ -18,11 +18,7 @@ import { mysqlServer } from './mysql-server.ts'
  * - `newest`: MySQL 9.
  */
 export type MysqlProfileName =
-  | 'least-privilege'
-  | 'busy-pool'
-  | 'failover'
-  | 'unusual-defaults'
-  | 'newest'
+  'least-privilege' | 'busy-pool' | 'failover' | 'unusual-defaults' | 'newest'
 
 export interface MysqlProfileOptions {
   /** The server to start. Default: `'mysql9'` for the profile `newest`, and `'mysql'`, which is 8.4, for the others. */

@@ -4,10 +4,7 @@
 import type { DiskFile } from '../../../core/runtime/disk.ts'
 
 export type Encoding =
-  | BufferEncoding
-  | { readonly encoding?: BufferEncoding | null }
-  | null
-  | undefined
+  BufferEncoding | { readonly encoding?: BufferEncoding | null } | null | undefined
 export type Data = string | Uint8Array
 
 /** Implements only the commonly used methods. */

@@ -28,8 +28,7 @@ export interface FileNode {
 
 /** A write, or a truncation to `sizeBytes`. */
 type Change =
-  | { readonly position: number; readonly bytes: Uint8Array }
-  | { readonly sizeBytes: number }
+  { readonly position: number; readonly bytes: Uint8Array } | { readonly sizeBytes: number }
 
 /** Bytes that grow by doubling. */
 interface Content {
@@ -110,7 +109,7 @@ function tear({ position, bytes }: Write, draws: Draws): Write {
 
 function splitIntoSectors(position: number, bytes: Uint8Array): Write[] {
   const pieces: Write[] = []
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const length = Math.min(sectorBytes - ((position + start) % sectorBytes), bytes.length - start)
     pieces.push({ position: position + start, bytes: bytes.subarray(start, start + length) })
     start += length

@@ -84,7 +84,7 @@ function nameOf({ key, value }: CausalStep): string {
 function assignClocks(lanes: readonly (readonly Node[])[], count: number): boolean {
   const next = lanes.map(() => 0)
   let done = 0
-  for (let progress = true; progress; ) {
+  for (let progress = true; progress;) {
     progress = false
     lanes.forEach((steps, lane) => {
       for (let node = steps[next[lane] ?? 0]; node !== undefined; node = steps[next[lane] ?? 0]) {

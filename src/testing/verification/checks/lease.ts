@@ -19,10 +19,7 @@ export interface Accepted {
 }
 
 export type LeaseFinding =
-  | 'token repeated'
-  | 'token went back'
-  | 'accepted out of order'
-  | 'never granted'
+  'token repeated' | 'token went back' | 'accepted out of order' | 'never granted'
 
 /**
  * Checks that the fencing tokens which a resource accepted for a name never decrease.
@@ -44,7 +41,7 @@ export function checkLease(
     let returned = 0
     let largest: bigint | undefined
     for (const { token, calledAt } of byCall) {
-      for (let grant = byReturn[returned]; grant !== undefined && grant.returnedAt < calledAt; ) {
+      for (let grant = byReturn[returned]; grant !== undefined && grant.returnedAt < calledAt;) {
         if (largest === undefined || grant.token > largest) largest = grant.token
         returned += 1
         grant = byReturn[returned]

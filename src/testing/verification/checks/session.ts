@@ -13,10 +13,7 @@ export interface SessionStep {
 }
 
 export type SessionFinding =
-  | 'read your writes'
-  | 'monotonic reads'
-  | 'monotonic writes'
-  | 'writes follow reads'
+  'read your writes' | 'monotonic reads' | 'monotonic writes' | 'writes follow reads'
 
 /**
  * Checks the four session guarantees for each key separately. Use `checkCausal` for the order between keys.

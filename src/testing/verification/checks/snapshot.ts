@@ -51,7 +51,7 @@ export function checkSnapshots(
     const seen: number[] = []
     let returned = 0
     for (const { versions, calledAt } of byCall) {
-      for (let old = byReturn[returned]; old !== undefined && old.returnedAt < calledAt; ) {
+      for (let old = byReturn[returned]; old !== undefined && old.returnedAt < calledAt;) {
         old.versions.forEach((version, key) => {
           seen[key] = Math.max(version, seen[key] ?? 0)
         })

@@ -3,8 +3,7 @@ import type { Model } from '../linearizability/model.ts'
 import { formatValue, hashValue } from './value.ts'
 
 export type CounterInput =
-  | { readonly type: 'add'; readonly amount: bigint }
-  | { readonly type: 'read' }
+  { readonly type: 'add'; readonly amount: bigint } | { readonly type: 'read' }
 
 /** The value that was read, or the value after an addition (null if the store does not return it). */
 export type CounterOutput = bigint | null

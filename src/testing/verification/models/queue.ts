@@ -8,8 +8,7 @@ import type { Model } from '../linearizability/model.ts'
 import { formatValue, hashValue } from './value.ts'
 
 export type QueueInput =
-  | { readonly type: 'enqueue'; readonly value: Value }
-  | { readonly type: 'dequeue' }
+  { readonly type: 'enqueue'; readonly value: Value } | { readonly type: 'dequeue' }
 
 /** The dequeued value, or null if the queue was empty. It is ignored for an enqueue. */
 export type QueueOutput = Value

@@ -6,12 +6,10 @@ import type { Model } from '../linearizability/model.ts'
 import { formatValue, hashValue } from './value.ts'
 
 export type RegisterInput =
-  | { readonly type: 'read' }
-  | { readonly type: 'write'; readonly value: Value }
+  { readonly type: 'read' } | { readonly type: 'write'; readonly value: Value }
 
 export type CasRegisterInput =
-  | RegisterInput
-  | { readonly type: 'cas'; readonly from: Value; readonly to: Value }
+  RegisterInput | { readonly type: 'cas'; readonly from: Value; readonly to: Value }
 
 /**
  * A read returns the value, or null if it was never written. A compare-and-set returns whether it swapped. The output of a

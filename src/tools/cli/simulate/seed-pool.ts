@@ -112,7 +112,7 @@ function runThread(request: SimulateRequest, pool: Pool): Promise<void> {
         () => resolve(),
       )
     }, 250)
-    worker.on('error', (error) => {
+    worker.on('error', (error: Error) => {
       failure ??= error
     })
     worker.on('exit', () => {

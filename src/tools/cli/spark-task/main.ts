@@ -21,7 +21,7 @@ export async function main(setup: TaskSetup, moduleUrl: string, tasks: string): 
   function flush(): void {
     const bytes = Buffer.from(unwritten)
     unwritten = ''
-    for (let at = 0; at < bytes.length; ) at += writeSync(output, bytes, at)
+    for (let at = 0; at < bytes.length;) at += writeSync(output, bytes, at)
   }
   function emit(line: string): void {
     unwritten += `${line}\n`

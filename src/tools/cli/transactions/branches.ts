@@ -62,7 +62,7 @@ const withLog = (target: BranchTarget, work: (node?: HoldfastNode) => Promise<nu
 
 async function findOwner(node: HoldfastNode, id: BranchId): Promise<StoredCommit | undefined> {
   const log = decisions(node.runtime, await node.port('records'))
-  for (const search = searchOwner(log, id); ; ) {
+  for (const search = searchOwner(log, id); ;) {
     const { done, value } = await search.next()
     if (done) return value === undefined ? undefined : log.find(value)
   }
@@ -79,7 +79,7 @@ async function findCallers(
   const log = decisions(node.runtime, await node.port('records'))
   const remote = ids.filter((id) => !parseBranch(id))
   const found = new Map<BranchId, StoredCommit>()
-  for (let after: string | undefined = commitPrefix; after && found.size < remote.length; ) {
+  for (let after: string | undefined = commitPrefix; after && found.size < remote.length;) {
     const page: readonly StoredCommit[] = await log.list({
       prefix: commitPrefix,
       after,

@@ -10,8 +10,7 @@ export type FromChild =
   | { readonly type: 'commanded'; readonly request: number; readonly result: CommandResult }
 
 export type ChildRequest =
-  | { readonly type: 'snapshot' }
-  | ({ readonly type: 'command' } & CommandRequest)
+  { readonly type: 'snapshot' } | ({ readonly type: 'command' } & CommandRequest)
 
 export type ToChild = ChildRequest & { readonly request: number }
 

@@ -10,12 +10,7 @@ import type { DriverNames } from './driver-names.ts'
 import type { Sections } from './ipc-messages.ts'
 
 export type InstanceState =
-  | 'starting'
-  | 'ready'
-  | 'resting'
-  | 'quarantined'
-  | 'stopping'
-  | 'stopped'
+  'starting' | 'ready' | 'resting' | 'quarantined' | 'stopping' | 'stopped'
 
 export interface InstanceOptions {
   readonly service: string

@@ -28,9 +28,7 @@ import type { Session } from './view.ts'
 
 /** `true` is an operator, and `'view'` a viewer. The object also names the user, for the action log. */
 export type DashboardAccess =
-  | boolean
-  | 'view'
-  | { readonly access: 'act' | 'view'; readonly user?: string | undefined }
+  boolean | 'view' | { readonly access: 'act' | 'view'; readonly user?: string | undefined }
 
 /** It serves fetch, `node:http`, Express, Fastify and NestJS. */
 export interface Dashboard {

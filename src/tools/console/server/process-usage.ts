@@ -2,8 +2,8 @@
  * Measures the CPU, memory and event-loop utilization of this process between readings. It runs no timer while it is unused.
  */
 import {
+  type ELDHistogram,
   type EventLoopUtilization,
-  type IntervalHistogram,
   monitorEventLoopDelay,
   performance,
 } from 'node:perf_hooks'
@@ -54,7 +54,7 @@ export function createUsageReader(): () => ProcessUsage {
 }
 
 function createDelayReader(): () => number {
-  let delays: IntervalHistogram | undefined
+  let delays: ELDHistogram | undefined
   let idleTimer: NodeJS.Timeout | undefined
   function stopMonitor(): void {
     delays?.disable()

@@ -105,7 +105,7 @@ export async function copyHistory(
   const offset = await history.offset(databases, path)
   const copied = await history.last(to, path)
   // `after` is a position in the source.
-  for (let after = copied ? copied.position - offset : start; ; ) {
+  for (let after = copied ? copied.position - offset : start; ;) {
     const entries = await history.read(from, path, after)
     await beforeWrite(entries.length)
     const last = entries.at(-1)
@@ -123,7 +123,7 @@ export async function compareHistory(
   path: string,
 ): Promise<number | undefined> {
   async function* readAll(database: DatabaseStore, offset: number): AsyncIterable<string> {
-    for (let after: number | undefined = start; after !== undefined; ) {
+    for (let after: number | undefined = start; after !== undefined;) {
       const entries = await history.read(database, path, after)
       for (const { position, values } of entries) yield JSON.stringify([position + offset, values])
       after = entries.at(-1)?.position

@@ -1,6 +1,6 @@
 import { equal } from 'node:assert/strict'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { backup, replication, store } from '../../../../src/api/data.ts'
 import { files } from '../../../../src/api/drivers/files.ts'
 import { s3 } from '../../../../src/api/drivers/s3.ts'

@@ -67,7 +67,10 @@ tests:
       - { series: holdfast_process_resident_bytes, values: 1x90 }
       # The worker of `export` goes away. Those of `served` are in another service, and those of `unscraped` report nothing.
       - { series: 'holdfast_job_ready{job="web",name="export"}', values: 5x90 }
-      - { series: 'holdfast_job_worker_concurrency{job="worker",name="export"}', values: 4x10 stale }
+      - {
+          series: 'holdfast_job_worker_concurrency{job="worker",name="export"}',
+          values: 4x10 stale,
+        }
       - { series: 'holdfast_job_in_flight{job="web",name="export"}', values: 0x90 }
       - { series: 'holdfast_job_paused{job="web",name="export"}', values: 0x90 }
       - { series: 'holdfast_job_oldest_seconds{job="web",name="export"}', values: 300x10 301x80 }
@@ -80,14 +83,26 @@ tests:
       - { series: 'holdfast_job_paused{job="web",name="paused"}', values: 1x90 }
       - { series: 'holdfast_job_oldest_seconds{job="web",name="paused"}', values: 900x90 }
       - { series: 'holdfast_jobs_ended_total{name="mail",status="completed"}', values: 0+100x90 }
-      - { series: 'holdfast_jobs_ended_total{name="mail",status="failed"}', values: 0+5x10 100+50x20 1100x60 }
+      - {
+          series: 'holdfast_jobs_ended_total{name="mail",status="failed"}',
+          values: 0+5x10 100+50x20 1100x60,
+        }
       - { series: 'holdfast_jobs_ended_total{name="nightly",status="failed"}', values: 0x15 1x75 }
-      - { series: 'holdfast_workflows_ended_total{name="order",status="completed"}', values: 0+100x90 }
-      - { series: 'holdfast_workflows_ended_total{name="order",status="failed"}', values: 0+5x10 100+50x20 1100x60 }
+      - {
+          series: 'holdfast_workflows_ended_total{name="order",status="completed"}',
+          values: 0+100x90,
+        }
+      - {
+          series: 'holdfast_workflows_ended_total{name="order",status="failed"}',
+          values: 0+5x10 100+50x20 1100x60,
+        }
       - { series: 'holdfast_jobs{name="order",state="parked"}', values: 0x10 1x20 0x60 }
       - { series: 'holdfast_jobs{name="mail",state="failed"}', values: 9x90 }
       - { series: 'holdfast_schedule_lag_seconds_count{name="digest"}', values: 0+1x90 }
-      - { series: 'holdfast_schedule_lag_seconds_sum{name="digest"}', values: 0+1x10 600+600x20 12600x60 }
+      - {
+          series: 'holdfast_schedule_lag_seconds_sum{name="digest"}',
+          values: 0+1x10 600+600x20 12600x60,
+        }
       - { series: 'holdfast_job_leases_expired_total{name="mail"}', values: 0x20 1x70 }
       - { series: 'holdfast_events_total{event="jobLeaseLost"}', values: 0x20 1x70 }
       - { series: 'holdfast_events_total{event="scheduleBlocked"}', values: 0x10 2+2x20 42x60 }
@@ -112,7 +127,10 @@ tests:
           - { labels: '{alertname="HoldfastScheduleBlocked"}', value: 1 }
           - { labels: '{alertname="HoldfastScheduleFailed", event="scheduleSkipped"}', value: 1 }
           - { labels: '{alertname="HoldfastScheduleFailed", event="scheduledRunFailed"}', value: 1 }
-          - { labels: '{alertname="HoldfastScheduleFailed", event="scheduledRunGivenUp"}', value: 1 }
+          - {
+              labels: '{alertname="HoldfastScheduleFailed", event="scheduledRunGivenUp"}',
+              value: 1,
+            }
       - eval_time: 70m
         expr: count by (alertname, name, event) (ALERTS{alertstate="firing"})
         exp_samples:
@@ -124,29 +142,53 @@ tests:
     interval: 1m
     input_series:
       - { series: 'holdfast_job_ready{namespace="shop",name="export",instance="a"}', values: 30 30 }
-      - { series: 'holdfast_job_in_flight{namespace="shop",name="export",instance="a"}', values: 4 4 }
+      - {
+          series: 'holdfast_job_in_flight{namespace="shop",name="export",instance="a"}',
+          values: 4 4,
+        }
       - { series: 'holdfast_job_paused{namespace="shop",name="export",instance="a"}', values: 0 1 }
       - { series: 'holdfast_job_ready{namespace="shop",name="export",instance="b"}', values: 30 30 }
-      - { series: 'holdfast_job_in_flight{namespace="shop",name="export",instance="b"}', values: 4 4 }
+      - {
+          series: 'holdfast_job_in_flight{namespace="shop",name="export",instance="b"}',
+          values: 4 4,
+        }
       - { series: 'holdfast_job_paused{namespace="shop",name="export",instance="b"}', values: 0 1 }
     promql_expr_test:
       - eval_time: 0m
         expr: &depth max(holdfast_job_ready{namespace="shop",name="export"} * (1 - holdfast_job_paused) + holdfast_job_in_flight)
-        exp_samples: [{ labels: '{}', value: 34 }]
-      - { eval_time: 1m, expr: *depth, exp_samples: [{ labels: '{}', value: 4 }] }
+        exp_samples: [{ labels: "{}", value: 34 }]
+      - { eval_time: 1m, expr: *depth, exp_samples: [{ labels: "{}", value: 4 }] }
 
   # The process of `legacy` stops with an open transaction, and that of `idle` without one.
   - interval: 1m
     input_series:
       - { series: 'holdfast_transactions{job="shop",name="order",state="open"}', values: 5x60 }
-      - { series: 'holdfast_transactions{job="shop",name="order",state="parked"}', values: 0x10 1x50 }
-      - { series: 'holdfast_transactions{job="shop",name="order",state="failing"}', values: 0x7 1 1 0 1x50 }
-      - { series: 'holdfast_transactions{job="shop",name="order",state="abandoned"}', values: 0x10 1x50 }
-      - { series: 'holdfast_transaction_oldest_seconds{job="shop",name="order"}', values: 900x10 901x50 }
+      - {
+          series: 'holdfast_transactions{job="shop",name="order",state="parked"}',
+          values: 0x10 1x50,
+        }
+      - {
+          series: 'holdfast_transactions{job="shop",name="order",state="failing"}',
+          values: 0x7 1 1 0 1x50,
+        }
+      - {
+          series: 'holdfast_transactions{job="shop",name="order",state="abandoned"}',
+          values: 0x10 1x50,
+        }
+      - {
+          series: 'holdfast_transaction_oldest_seconds{job="shop",name="order"}',
+          values: 900x10 901x50,
+        }
       - { series: 'holdfast_transactions_partial{job="shop"}', values: 0x10 1x50 }
-      - { series: 'holdfast_transactions{job="legacy",name="refund",state="open"}', values: 1x10 stale }
+      - {
+          series: 'holdfast_transactions{job="legacy",name="refund",state="open"}',
+          values: 1x10 stale,
+        }
       - { series: 'holdfast_transactions_partial{job="legacy"}', values: 0x10 stale }
-      - { series: 'holdfast_transactions{job="idle",name="signup",state="open"}', values: 1x5 0x4 stale }
+      - {
+          series: 'holdfast_transactions{job="idle",name="signup",state="open"}',
+          values: 1x5 0x4 stale,
+        }
       - { series: 'holdfast_transactions_partial{job="idle"}', values: 0x10 stale }
       - { series: 'holdfast_branch_oldest_seconds{name="stock"}', values: 300x10 301x50 }
       - { series: 'holdfast_events_total{event="branchStillPrepared"}', values: 0x10 2+2x50 }
@@ -174,11 +216,17 @@ tests:
       - { series: 'holdfast_unclaimed_work{kind="job",name="renamed"}', values: _x11 3x80 }
       - { series: holdfast_unclaimed_partial, values: 0x10 1x80 }
       - { series: 'holdfast_circuit_state{policy="bank",state="open"}', values: 0x10 1x80 }
-      - { series: 'holdfast_policy_rejected_total{policy="bank",rule="circuitBreaker"}', values: 0x10 9+9x80 }
+      - {
+          series: 'holdfast_policy_rejected_total{policy="bank",rule="circuitBreaker"}',
+          values: 0x10 9+9x80,
+        }
       - { series: 'holdfast_circuit_state{policy="idle",state="half_open"}', values: 1x90 }
       - { series: 'holdfast_circuit_state{policy="held",state="open"}', values: 1x90 }
       - { series: 'holdfast_circuit_forced{policy="held"}', values: 1x90 }
-      - { series: 'holdfast_policy_rejected_total{policy="bank",rule="bulkhead"}', values: 0+1x10 60+60x80 }
+      - {
+          series: 'holdfast_policy_rejected_total{policy="bank",rule="bulkhead"}',
+          values: 0+1x10 60+60x80,
+        }
       - { series: 'holdfast_limiter_allowed_total{limiter="buying"}', values: 0+50x90 }
       - { series: 'holdfast_limiter_rejected_total{limiter="buying"}', values: 0+5x10 100+100x80 }
       - { series: holdfast_process_resident_bytes, values: 1x90 }

@@ -6,11 +6,7 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
-import {
-  BasicTracerProvider,
-  InMemorySpanExporter,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { openTelemetry } from '../../../../src/core/observability/open-telemetry/open-telemetry.ts'
 import {
@@ -26,9 +22,9 @@ describe('with the real SDK', () => {
   const observer = openTelemetry(api)
 
   beforeEach(() => {
-    const spanProcessors = [new SimpleSpanProcessor(exporter)]
+    const spanProcessors = [new SimpleSpanProcessor({ exporter })]
     api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
-    api.trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors }))
+    api.trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors }))
   })
   afterEach(() => {
     exporter.reset()

@@ -7,11 +7,7 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { Readable } from 'node:stream'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import {
-  BasicTracerProvider,
-  InMemorySpanExporter,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { expect, it, onTestFinished } from 'vitest'
 import { openTelemetry, span, traceRecorder } from '../../../../src/api/observability.ts'
 import { hedge, policy } from '../../../../src/api/resilience.ts'
@@ -100,7 +96,7 @@ it('TR-1: the SDK gets tracestate, links and status, and the recorder has the sa
   const exporter = new InMemorySpanExporter()
   api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   api.trace.setGlobalTracerProvider(
-    new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }),
+    new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }),
   )
   const traces = traceRecorder()
   const node = holdfast({ namespace: 'test', observe: [traces, openTelemetry(api)] })

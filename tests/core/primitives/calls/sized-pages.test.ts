@@ -6,7 +6,7 @@ async function responsesOf(sizes: readonly number[]): Promise<number[]> {
   const read = createSizedPages<number>(256, (size) => size)
   const responses: number[] = []
   let offset = 0
-  for (let isFull = true; isFull; ) {
+  for (let isFull = true; isFull;) {
     const page = await read(async (limit) => {
       const rows = sizes.slice(offset, offset + limit)
       responses.push(rows.reduce((sum, size) => sum + size, 0))

@@ -23,7 +23,7 @@ export function world() {
       },
     },
     pass(ms, eachMs = () => {}) {
-      for (const end = nowMs + ms; nowMs < end; ) {
+      for (const end = nowMs + ms; nowMs < end;) {
         nowMs += 1
         for (const callback of due.get(nowMs) ?? []) callback()
         due.delete(nowMs)

@@ -6,7 +6,7 @@ import { nextDue } from '../../../../src/core/primitives/cron/next-due.ts'
 const at = (text: string): number => Date.parse(text)
 const listed = (times: DueTimes, from: string, count: number): string[] => {
   const found: string[] = []
-  for (let ms = at(from); found.length < count; ) {
+  for (let ms = at(from); found.length < count;) {
     ms = times.next(ms) ?? Number.NaN
     found.push(new Date(ms).toISOString().slice(5, 16))
   }

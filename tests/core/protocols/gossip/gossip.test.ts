@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { LwwMapReplica } from '../../../../src/core/protocols/crdt/crdts.ts'
 import { join } from '../../../../src/core/protocols/crdt/entry.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { kademlia } from '../../../../src/core/protocols/kademlia/kademlia.ts'
 import type { KademliaMessage } from '../../../../src/core/protocols/kademlia/types.ts'

@@ -28,7 +28,7 @@ it('VC-2, SS-5: each consistency holds through a partition, a kill and a wiped d
   /** Ends when twelve calls of each have succeeded. */
   const work = (level: keyof typeof calls, ...who: Name[]) =>
     who.map(async (name) => {
-      for (let done = 0; done < 12; ) {
+      for (let done = 0; done < 12;) {
         const value = done % 3 === 2 ? `v${++moments}` : undefined
         if ((await call(name, level, `k${done % 2}`, value)).status === 'ok') done += 1
       }

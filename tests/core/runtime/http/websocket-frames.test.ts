@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { FrameBoundaries } from '../../../../src/core/runtime/http/websocket-frames.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { sqlCode, sqlTokens } from '../../../../src/core/runtime/text/sql-lexer.ts'
 import { numberPlaceholders } from '../../../../src/core/runtime/text/sql-text.ts'

@@ -23,14 +23,11 @@ function better(): Database {
   return new (require('better-sqlite3'))(':memory:')
 }
 function withoutIsTransaction(): Database {
-  const database = new (require('@photostructure/sqlite').DatabaseSync)(':memory:')
+  const database = new (require('node:sqlite').DatabaseSync)(':memory:')
   return { prepare: (text) => database.prepare(text), exec: (text) => database.exec(text) }
 }
 const libraries: readonly (readonly [string, () => Database])[] = [
-  [
-    '@photostructure/sqlite',
-    () => new (require('@photostructure/sqlite').DatabaseSync)(':memory:'),
-  ],
+  ['@photostructure/sqlite', () => new (require('node:sqlite').DatabaseSync)(':memory:')],
   ['node:sqlite before Node 22.16', withoutIsTransaction],
   ...(hasNewNode
     ? ([

@@ -54,7 +54,7 @@ export async function chaos({
   })
   const counted = {}
   try {
-    for (const endMs = performance.now() + seconds * 1_000; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + seconds * 1_000; performance.now() < endMs;) {
       await pause(300 + random() * 1_200)
       // Now and then a fault occurs while the group still recovers from the last one; it is counted apart.
       const early = random() < 0.15

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { NoSpaceError } from '../../../../src/drivers/etcd/protocol/errors.ts'
 import { grpcMethods } from '../../../../src/drivers/etcd/protocol/grpc-messages.ts'

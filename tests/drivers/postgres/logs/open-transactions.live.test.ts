@@ -119,7 +119,7 @@ engineSuiteWith(describe)('postgres', 'logs in Postgres and open transactions', 
     async function plainCursor(): Promise<number> {
       let last = '0'
       let seen = 0
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         isLast = isOver
         const text = `select number::text from holdfast_log_entry e join holdfast_log l on l.id = e.log
           where l.name = 'test:many' and number > $1::bigint order by number`

@@ -1,5 +1,5 @@
 /** A bulk write leaves a shard as the trigger would have. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import type { IndexedDocument } from '../../../../src/core/ports/search/search-store.ts'
 import { loadSqlite } from '../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'

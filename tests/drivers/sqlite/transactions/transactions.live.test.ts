@@ -1,4 +1,4 @@
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { afterAll, beforeEach, describe, expect, it } from 'vitest'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
 import { transaction } from '../../../../src/api/transactions.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { isHoldfastError } from '../../../../src/core/errors/errors.ts'
 import { requireEnsemble } from '../../../../src/drivers/zookeeper/protocol/addresses.ts'

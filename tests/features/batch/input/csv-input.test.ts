@@ -1,7 +1,7 @@
 /** CSV as spreadsheets, databases and people write it. */
 import { gzipSync } from 'node:zlib'
 import { parse } from 'csv-parse/sync'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type CsvOptions, csv } from '../../../../src/api/compute.ts'
 import { toStoredInput } from '../../../../src/features/batch/input/input.ts'

@@ -1,5 +1,5 @@
 /** The tasks of a map-reduce on Spark, with a sort of their lines in between. `tests/features/batch/sql-engines` runs them on Spark. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { jsonLines, mapReduce, spark } from '../../../../src/api/compute.ts'
 import type { Runtime } from '../../../../src/core/runtime/runtime.ts'

@@ -2,8 +2,8 @@
 // releases. It reports what it sees, by the monotonic clock that all processes of a machine share.
 import { Socket } from 'node:net'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
 import { election, fenceTable, lock, readWriteLock, semaphore } from 'holdfast/coordination'
 import { sqlite } from 'holdfast/drivers/sqlite'

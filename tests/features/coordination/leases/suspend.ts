@@ -1,5 +1,5 @@
 import { type ChildProcess, execFileSync } from 'node:child_process'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 
 /**
  * Stops a process with SIGSTOP. One that is stopped inside a write to SQLite blocks all other writers, so this holds the write

@@ -1,6 +1,6 @@
 // A process that projects and rebuilds, and sends itself a signal in the middle of a transaction.
 import { writeSync } from 'node:fs'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import pg from 'pg'
 import { aggregate, projection } from '../../../../dist/api/data.js'
 import { postgres } from '../../../../dist/api/drivers/postgres.js'

@@ -1,4 +1,4 @@
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { HoldfastError, refuse } from 'holdfast'
 import { aggregate, cache, projection } from 'holdfast/data'
 import { sqlite } from 'holdfast/drivers/sqlite'

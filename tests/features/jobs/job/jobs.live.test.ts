@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'

@@ -1,6 +1,6 @@
 /** The table of brokers: a row here puts a broker through every test of this folder. `brokers.d.mts` explains a row. */
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 

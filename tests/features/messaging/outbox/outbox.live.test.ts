@@ -108,7 +108,7 @@ async function outOfOrder(database: Database, otherwise: Driver<never>): Promise
   let isOver = false
   async function readWithCursor(): Promise<void> {
     const { ask, release } = await database.connect()
-    for (let last = 0; !isOver; ) {
+    for (let last = 0; !isOver;) {
       for (const row of await ask(
         `select seq, id from numbered where seq > ${last} order by seq`,
       )) {

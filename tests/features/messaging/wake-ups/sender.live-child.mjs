@@ -32,7 +32,7 @@ const clients = {
     return (work) => sql.begin(work)
   },
   async sqlite() {
-    const tx = new (await import('@photostructure/sqlite')).DatabaseSync(given.url)
+    const tx = new (await import('node:sqlite')).DatabaseSync(given.url)
     await node.start()
     return async (work) => {
       tx.exec('begin immediate')

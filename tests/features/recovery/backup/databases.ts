@@ -2,7 +2,7 @@
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import pg from 'pg'
 import { expect, onTestFinished } from 'vitest'
 import { postgres } from '../../../../src/api/drivers/postgres.ts'

@@ -16,9 +16,9 @@ import { defined, eventually, windows } from './fixture.ts'
 import { replicatedShop, urlOf } from './replicated.ts'
 
 const timing = { logEveryMs: 250 }
-const suite = engineSuiteWith(describe, { controlled: true })
+const engineSuite = engineSuiteWith(describe, { controlled: true })
 
-suite('postgres', 'a backup of a replicated database', () => {
+engineSuite('postgres', 'a backup of a replicated database', () => {
   it.each([
     ['replication', ['switch', 'kill', 'pause', 'switch']],
     ['hosts', ['switch', 'kill']],
@@ -76,7 +76,7 @@ suite('postgres', 'a backup of a replicated database', () => {
   })
 })
 
-suite('postgres', 'a backup of a server that another tool replaces', () => {
+engineSuite('postgres', 'a backup of a server that another tool replaces', () => {
   it('PI-3: a URL of several hosts leaves a primary that still takes writes, which cannot take the archive back', async () => {
     const group = await postgresGroup(2)
     onTestFinished(() => group.stop())

@@ -1,9 +1,9 @@
 /** What keeps a restore from returning the wrong data: the identity of the source, exact moments, encryption, comparison. */
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { describe, expect, it } from 'vitest'
 import type { Backup, BackupOptions } from '../../../../src/api/data.ts'
 import { files } from '../../../../src/api/drivers/files.ts'

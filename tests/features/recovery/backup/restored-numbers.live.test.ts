@@ -1,7 +1,7 @@
 /** An application that starts on the result of `restore`, without any further step. */
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import pg from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { gaplessSequence, sequence } from '../../../../src/api/coordination.ts'

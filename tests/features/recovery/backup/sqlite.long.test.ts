@@ -1,8 +1,8 @@
 /** Backups of real SQLite files, and what is the same on all engines: damage, retention, faults of the archive. */
 import { copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { gzipSync } from 'node:zlib'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { describe, expect, it } from 'vitest'
 import { files } from '../../../../src/api/drivers/files.ts'
 import { s3 } from '../../../../src/api/drivers/s3.ts'

@@ -1,5 +1,5 @@
 /** Processes of a shop on one table and one search file, in virtual time. */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
 import { UnavailableError } from '../../../../src/core/errors/errors.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { RandomSource } from '../../../../src/core/runtime/random.ts'
 import type { Choice } from '../../../../src/features/services/balancing/picker.ts'

@@ -1,5 +1,5 @@
 import dnsPacket from 'dns-packet'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { HoldfastNode } from '../../../../src/core/ports/node.ts'
 import { createMessageSplitter, frameMessage } from '../../../../src/core/runtime/dns/message.ts'

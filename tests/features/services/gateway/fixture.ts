@@ -16,7 +16,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { onTestFinished, vi } from 'vitest'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
 import {

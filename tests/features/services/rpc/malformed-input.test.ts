@@ -1,5 +1,5 @@
 import zlib from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as msgpackr from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import { inVirtualTime } from '../../../../src/api/testing.ts'

@@ -1,6 +1,7 @@
 /** A store with a million expired entries that nothing has swept yet. `HOLDFAST_EXPIRED` sets another number. */
+
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { Redis } from 'ioredis'
 import { describe, test } from 'vitest'
 import { store } from '../../../../src/api/data.ts'

@@ -1,7 +1,7 @@
 /** A shelf behind a TCC branch on SQLite, and a caller. */
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'

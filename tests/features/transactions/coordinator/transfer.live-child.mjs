@@ -1,6 +1,6 @@
 // A coordinator for the crash matrix. It runs the built package, moves money as its parent asks, and stops itself
 // (SIGSTOP) at the fail point that the parent names. The log shares the pool of a database.
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { mariadb } from '../../../../dist/api/drivers/mariadb.js'

@@ -1,7 +1,7 @@
 /**
  * What an idempotency says and remembers when its work fails, and which requests it takes for the same.
  */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { describe, expect, it } from 'vitest'
 import { lossless } from '../../../../src/api/codecs.ts'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'

@@ -1,7 +1,7 @@
 /**
  * A participant in the caller's own transaction, on a real SQLite.
  */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { describe, expect, it } from 'vitest'
 import { sleep } from '../../../../src/api/runtime.ts'
 import { refuse } from '../../../../src/core/errors/errors.ts'

@@ -3,7 +3,7 @@
  * effect or may have is undone exactly when the saga did not complete, in reverse, and it ends.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { defineSaga, type SagaPlan } from '../../../../src/features/transactions/saga/definition.ts'
 import { resumeAfterTakeover } from '../../../../src/features/transactions/saga/progress/interruptions.ts'

@@ -1,7 +1,7 @@
 /** What is stored in files beside the engine. They travel in the facts. See `../store-kinds.mjs` for the form. */
 import fs from 'node:fs'
 import { dirname, join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { raft, stateMachine } from 'holdfast/coordination'
 import { backup, byRange, shards } from 'holdfast/data'
 import { files } from 'holdfast/drivers/files'

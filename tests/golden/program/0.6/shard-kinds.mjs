@@ -1,6 +1,6 @@
 /** The row log of shards. See `../store-kinds.mjs` for the form. Nodes that are defined inside `write` are not started. */
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { byHash, byRange, shards } from 'holdfast/data'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { interrupt, openDatabases, runAlone } from '../0.5/shared.mjs'

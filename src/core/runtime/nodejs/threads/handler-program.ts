@@ -31,9 +31,7 @@ export type ToThread =
   | { readonly stored: number; readonly error?: PackedError }
 
 type CallResult =
-  | { readonly result: PackedValue }
-  | { readonly laterMs: number }
-  | { readonly error: PackedError }
+  { readonly result: PackedValue } | { readonly laterMs: number } | { readonly error: PackedError }
 
 export type FromThread =
   | 'ready'

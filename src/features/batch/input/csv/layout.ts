@@ -120,7 +120,7 @@ function parseRows(
   const rows: SampleRow[] = []
   let followsBlank = false
   let malformedLines = 0
-  for (let line = 1; cursor.position < text.length; ) {
+  for (let line = 1; cursor.position < text.length;) {
     if (rows.length >= countMax || malformedLines >= malformedLinesMax) break
     if (line >= firstLine && cursor.next() === 'record') {
       const cells = cursor.fields.slice(0, cursor.count)

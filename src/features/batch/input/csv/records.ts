@@ -167,7 +167,7 @@ class RecordParser {
   /** @param isLast no text follows that could close a quote, so an open one makes its line a bad record. */
   *parse(isLast: boolean): Generator<Batch> {
     const cursor = new Cursor(this.#unparsed, this.#layout)
-    for (let state = 'more'; state === 'more' && cursor.position < cursor.text.length; ) {
+    for (let state = 'more'; state === 'more' && cursor.position < cursor.text.length;) {
       const batch: Batch = []
       state = this.#fill(cursor, batch, isLast)
       yield batch

@@ -53,7 +53,7 @@ export async function findRecordBoundary(
 
 /** @returns `undefined` if it takes more text to know. */
 function findRecordStart(cursor: Cursor, boundary: number, isLast: boolean): number | undefined {
-  for (let unclosed = 0; cursor.position < boundary; ) {
+  for (let unclosed = 0; cursor.position < boundary;) {
     const status = cursor.next()
     if (status === 'record') continue
     if (status === 'open' && !isLast) return undefined

@@ -58,7 +58,7 @@ function readZigzag(cursor: Cursor): number {
  */
 function readStruct(cursor: Cursor): Struct {
   const struct: Struct = []
-  for (let field = 0; ; ) {
+  for (let field = 0; ;) {
     const byte = cursor.bytes[cursor.at++] ?? 0
     const type = byte & 15
     if (type === 0) return struct

@@ -33,7 +33,7 @@ export class RunReader {
   /** Fills the array with the next values. */
   read(values: Int32Array): Int32Array {
     if (this.width === 0) return values.fill(0)
-    for (let from = 0; from < values.length; ) {
+    for (let from = 0; from < values.length;) {
       while (this.left === 0) this.startRun()
       const to = Math.min(values.length, from + this.left)
       if (this.repeated === undefined) this.unpack(values, from, to)

@@ -26,7 +26,7 @@ export function findStuck<Wait extends GraphWait>(
   waits: readonly Wait[],
 ): ReadonlyMap<string, Wait> {
   const stuck = new Map(waits.map((wait) => [wait.id, wait]))
-  for (let sizeBefore = -1; stuck.size !== sizeBefore; ) {
+  for (let sizeBefore = -1; stuck.size !== sizeBefore;) {
     sizeBefore = stuck.size
     for (const { id, blockers, blockedAt } of stuck.values()) {
       const stuckCount = blockers

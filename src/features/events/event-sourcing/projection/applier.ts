@@ -60,7 +60,7 @@ export async function readSettled(
 ): Promise<Checkpoints> {
   const { clock, timers } = node.runtime
   const startMs = clock.monotonicMs()
-  for (let swappingMs = 0; ; ) {
+  for (let swappingMs = 0; ;) {
     const found = await health.watch(model.checkpoints())
     const { phase } = found.live
     const isPaused =
@@ -193,7 +193,7 @@ export async function catchUpKey(
   const { role, aggregate, key, generation } = parked
   const source = sources.find((candidate) => candidate.name === aggregate)
   let limit = Number.POSITIVE_INFINITY
-  for (let row: ParkedRow | undefined = parked; row && source; ) {
+  for (let row: ParkedRow | undefined = parked; row && source;) {
     signal.throwIfAborted()
     if (row.generation !== generation) {
       throw new UnavailableError(`the projection "${name}" was rebuilt while ${key} was resumed`)

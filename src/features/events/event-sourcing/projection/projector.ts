@@ -77,7 +77,7 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
 
   try {
     for (const source of sources) unlistens.push(await source.listen(wakes.notify))
-    for (let emptyPolls = 0; tenure.isHeld(); ) {
+    for (let emptyPolls = 0; tenure.isHeld();) {
       wakes.clear()
       if (live === undefined || clock.monotonicMs() - refreshedMs >= refreshEveryMs) {
         const found = await readSettled(projector, ttlMs)

@@ -212,7 +212,7 @@ export async function rebuildNow(
   /** The error of a swap that may have happened, until a later step shows that it did not. */
   let unknownOutcome: unknown
   try {
-    for (let failures = 0, delayMs = 0; ; ) {
+    for (let failures = 0, delayMs = 0; ;) {
       await sleep(node.runtime.timers, delayMs, { signal })
       delayMs = 0
       let result: StepResult

@@ -192,7 +192,7 @@ export async function* listByCreation(
   for (let ahead: number = positionCounts.first; left > 0; ahead *= positionCounts.growth) {
     const count = Math.min(positionCounts.max, offset + Math.min(left, ahead))
     const positions = await readPositions(source, query, start, count, nowMs)
-    for (let at = offset; at < positions.length; ) {
+    for (let at = offset; at < positions.length;) {
       const some = positions.slice(at, at + size.current)
       const reading = readMatches(source.store, query, some)
       const matches = await size.read(reading, (all) => jobLengths(all.map(({ job }) => job)))

@@ -240,7 +240,7 @@ class ReplyReader {
     const isFinal = (error: unknown): boolean => outcomeOf(error) === 'invalid'
     const retry = { outage: health, signal, backoff, stream: 'workflow-replies', isFinal }
     const fromMs = node.runtime.clock.monotonicMs()
-    for (let rereadAfterMs = rereadMs; !signal.aborted; ) {
+    for (let rereadAfterMs = rereadMs; !signal.aborted;) {
       this.#changed.clear()
       const waitedMs = node.runtime.clock.monotonicMs() - fromMs
       if (waitedMs >= rereadAfterMs) {

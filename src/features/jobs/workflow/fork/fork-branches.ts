@@ -306,7 +306,7 @@ async function probe(
   const losers = new Map<Tracked, number>()
   let abortedTurn: number | undefined
   replay.subscribers.onLost = (loser) => losers.set(loser, replay.matcher.turn)
-  for (const seen = new Set<Call>(); ; ) {
+  for (const seen = new Set<Call>(); ;) {
     await replay.catchUp()
     const { length } = ready
     const last = copy.byEnd.get(replay.matcher.turn)?.record

@@ -202,7 +202,7 @@ async function requireNotUndoneByAncestor(
 ): Promise<void> {
   const work = [...copy.history.records.values()].find((one) => one.isWork && one.mayHaveEffect)
   if (work === undefined) return
-  for (let child = run; ; ) {
+  for (let child = run; ;) {
     const { parent } = parseMeta(child.meta)
     if (parent === undefined) return
     const { client, job } = await find(parent)

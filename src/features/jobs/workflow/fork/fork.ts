@@ -277,7 +277,7 @@ async function copyJournal(
   fromAt: number,
 ): Promise<boolean> {
   await pinSteps(client, origin, unshared)
-  for (let seen = fromAt; seen < copy.length; ) {
+  for (let seen = fromAt; seen < copy.length;) {
     const entries = nextChunk(copy.stored, seen)
     const status =
       seen + entries.length === copy.length && countsAsStarted(copy) ? 'running' : undefined

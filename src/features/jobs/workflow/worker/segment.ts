@@ -102,7 +102,7 @@ export class Segment {
     })
     try {
       if (this.#execution.keys.isInUse) await this.#execution.keys.recover(this.#context)
-      for (let conflicts = 0; claim.stopReason === undefined; ) {
+      for (let conflicts = 0; claim.stopReason === undefined;) {
         const exit = await this.#advance()
         if (exit === undefined) continue
         const { keys } = this.#execution

@@ -54,7 +54,7 @@ export function standardMethods(
     async *Watch({ service }: { service: string }, { signal, values }: HandlerContext) {
       const exchange = values.get(context.exchangeKey) as HttpExchange
       exchange.keepOpen?.()
-      for (let last: number | undefined; ; ) {
+      for (let last: number | undefined; ;) {
         const isLast = state.isStopping
         const status = await statusOf(service)
         if (status !== last) yield { status }

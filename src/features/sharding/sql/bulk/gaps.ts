@@ -95,7 +95,7 @@ class Outliner implements Outline {
     const text = this.#text
     let isInsert = false
     let previous = ''
-    for (let at = skipSpaces(text, 0); at < text.length && this.tokenCount <= tokensMax; ) {
+    for (let at = skipSpaces(text, 0); at < text.length && this.tokenCount <= tokensMax;) {
       let end = roughTokenEnd(text, at, this.#isPostgres)
       this.tokenCount++
       const word = end - at < 8 ? text.slice(at, end).toLowerCase() : ''
@@ -120,7 +120,7 @@ class Outliner implements Outline {
     let keptEnd = from
     let previousEnd = from
     let lastEnd = from
-    for (let start = this.#skipBlanks(from); this.tokenCount <= tokensMax; ) {
+    for (let start = this.#skipBlanks(from); this.tokenCount <= tokensMax;) {
       const inside = cellsStart(text, start, this.#isPostgres)
       if (inside < 0) break
       let end = this.#readPlainRow(inside)
@@ -149,7 +149,7 @@ class Outliner implements Outline {
   }
 
   #skipBlanks(from: number): number {
-    for (let at = from; ; ) {
+    for (let at = from; ;) {
       at = skipSpaces(this.#text, at)
       const end = this.#text[at] === '-' ? matchEnd(lineComment, this.#text, at) : -1
       if (end < 0) return at
@@ -178,7 +178,7 @@ class Outliner implements Outline {
     let shape = ''
     let position = 0
     let startsValue = true
-    for (let end = inside; ; ) {
+    for (let end = inside; ;) {
       const start = skipSpaces(text, end)
       end = plainTokenEnd(text, start, this.#isPostgres)
       if (end < 0 || shape.length > shapeLengthMax || position > cellsMax) return -1

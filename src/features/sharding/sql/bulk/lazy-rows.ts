@@ -17,7 +17,7 @@ export interface GapContext {
 /** Where the comma or parenthesis after a cell is. */
 function cellEnd({ text, isPostgres }: GapContext, start: number): number {
   let depth = 0
-  for (let at = skipSpaces(text, start); ; ) {
+  for (let at = skipSpaces(text, start); ;) {
     const first = text[at]
     if (depth === 0 && (first === ',' || first === ')')) return at
     if (first === '(' || first === '[') depth++
@@ -29,7 +29,7 @@ function cellEnd({ text, isPostgres }: GapContext, start: number): number {
 function parseCell(context: GapContext, from: number, to: number): Item {
   const { text, isPostgres, lexer, parameters } = context
   const tokens: Token[] = []
-  for (let start = skipSpaces(text, from); start < to; ) {
+  for (let start = skipSpaces(text, from); start < to;) {
     const end = plainTokenEnd(text, start, isPostgres)
     const token = lexer.tokenOf(text, { start, end }, tokens.at(-1))
     const isPositional = token.type === 'parameter' && !isPostgres

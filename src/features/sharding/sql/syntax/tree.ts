@@ -100,14 +100,7 @@ export interface Variable extends Span {
 }
 
 export type Expression =
-  | ColumnReference
-  | Parameter
-  | Literal
-  | Cast
-  | Operation
-  | Call
-  | Subquery
-  | Variable
+  ColumnReference | Parameter | Literal | Cast | Operation | Call | Subquery | Variable
 
 /** A whole expression of a clause or list. The span has no keyword, alias or direction. */
 export interface Item extends Span {

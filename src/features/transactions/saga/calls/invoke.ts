@@ -42,8 +42,7 @@ export interface StepCall {
 }
 
 export type PartialResult =
-  | { readonly kind: 'ongoing' }
-  | { readonly kind: 'derived'; readonly derived: Derived }
+  { readonly kind: 'ongoing' } | { readonly kind: 'derived'; readonly derived: Derived }
 
 /** One attempt, and what it learns beyond the value that it returns. */
 export interface Attempt {

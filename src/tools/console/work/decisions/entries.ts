@@ -41,7 +41,7 @@ export async function* mergeSorted(
   const next = async (sequence: (typeof sequences)[number]): Promise<Pointer | undefined> =>
     (await sequence.next()).value
   const heads = await Promise.all(sequences.map(next))
-  for (let last: Pointer | undefined; ; ) {
+  for (let last: Pointer | undefined; ;) {
     const [first] = heads.filter((head) => head !== undefined).sort(comparePointers)
     if (first === undefined) return
     if (last === undefined || comparePointers(last, first) !== 0) yield first

@@ -183,7 +183,7 @@ function progressFacts(scans: readonly Scan[]): WorkName['facts'] {
 /** Skip-scans the keys, with one read for each name. */
 async function listNames(records: RecordStore, prefix: string): Promise<readonly string[]> {
   const names: string[] = []
-  for (let after = prefix; names.length < namesMax; ) {
+  for (let after = prefix; names.length < namesMax;) {
     const [next] = await records.list(decisionSpace, { after, limit: 1 })
     if (!next?.key.startsWith(prefix)) break
     const { name } = parseKey(next.key)

@@ -7,8 +7,7 @@ import type { WorkKind } from '../types.ts'
 export type FormName = 'begin' | 'reschedule' | 'fork' | 'create' | 'edit'
 
 export type FormTiming =
-  | { readonly cron: string; readonly timeZone: string }
-  | { readonly everyMs: number }
+  { readonly cron: string; readonly timeZone: string } | { readonly everyMs: number }
 
 /** In a change, a field that is absent stays as it is, and `null` removes it. */
 export interface FormFields {

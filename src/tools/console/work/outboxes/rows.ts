@@ -60,7 +60,7 @@ export function createOutboxTable(database: DatabaseStore, namespace: string): O
   return {
     async names() {
       const names = new Set<string>()
-      for (let after = prefix; names.size < namesMax; ) {
+      for (let after = prefix; names.size < namesMax;) {
         const [first] = await read(
           'SELECT outbox AS id, reason FROM holdfast_outbox WHERE outbox > ? ORDER BY outbox, seq LIMIT 1',
           [after],

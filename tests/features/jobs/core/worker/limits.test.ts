@@ -100,7 +100,7 @@ it.each([
 ])('admits what $rate allows, and says when to ask again', (rate, atOnce, inThreeSeconds) => {
   const groups = [{ group: '', waiting: 100, running: 0, rate: undefined }]
   const counts = []
-  for (let nowMs = 1_000_000, state = ''; nowMs < 1_003_000; ) {
+  for (let nowMs = 1_000_000, state = ''; nowMs < 1_003_000;) {
     const admission = admit(
       { rate },
       { gate: 0, nowMs, running: 0, rate: state, groups },

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { type HoldfastNode, holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import * as servers from 'holdfast/testing/engines'

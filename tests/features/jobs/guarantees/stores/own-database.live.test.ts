@@ -1,7 +1,7 @@
 /** `beginIn` and an outbox, with a transaction of a database that has their tables, but is not the node's. */
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { holdfast } from 'holdfast'
 import { job } from 'holdfast/jobs'
 import { outbox, queue } from 'holdfast/messaging'

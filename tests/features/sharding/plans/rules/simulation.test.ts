@@ -2,7 +2,7 @@
  * Runs the plans of random statements on SQLite databases in memory, and compares them with one database. A rule of the analysis
  * that leaves out a row which matters gives a different answer here, also in combinations that no table lists.
  */
-import { DatabaseSync } from '@photostructure/sqlite'
+import { DatabaseSync } from 'node:sqlite'
 import { describe, expect, it } from 'vitest'
 import { createPlanner } from '../planner.ts'
 

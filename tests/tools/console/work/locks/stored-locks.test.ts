@@ -87,7 +87,7 @@ test('reads 100,000 keys in bounded steps, and says when it has seen them all', 
     },
   })
   expect((await locks.list({ limit })).lagMs).toBeUndefined()
-  for (let isComplete = false; !isComplete; ) {
+  for (let isComplete = false; !isComplete;) {
     requests = 0
     const { lagMs, more } = await locks.list({ limit })
     isComplete = lagMs !== undefined

@@ -86,7 +86,7 @@ export async function incomingFile(
   }
 
   async function append(bytes: Uint8Array): Promise<void> {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const part = bytes.subarray(done, done + blockBytes - partialLength)
       partial.set(part, partialLength)
       partialLength += part.length

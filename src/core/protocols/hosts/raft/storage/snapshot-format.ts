@@ -82,7 +82,7 @@ function blockWriter(file: DiskFile, id: Uint8Array): BlockWriter {
 
   return {
     async put(bytes) {
-      for (let done = 0; done < bytes.length; ) {
+      for (let done = 0; done < bytes.length;) {
         const remaining = blockBytes - (used % blockBytes)
         const part = bytes.subarray(done, done + remaining)
         run.set(part, used)
@@ -202,7 +202,7 @@ function streamReader(
     atEnd: () => position - (position % blockBytes === crcBytes ? crcBytes : 0) === sizeBytes,
     async take(length) {
       const taken = new Uint8Array(length)
-      for (let done = 0; done < length; ) {
+      for (let done = 0; done < length;) {
         await load()
         const at = position - runStart
         const end = Math.min(run.length, at + blockBytes - (position % blockBytes))
