@@ -45,15 +45,18 @@ export function cut(bytes: Buffer, lengths: readonly number[]): Buffer[] {
 }
 
 /** Each has up to three places where bytes are replaced, inserted or removed, and none equals the good one. */
-export function damagedCopies(good: Uint8Array, count: number): Buffer[] {
+export async function damagedCopies(good: Uint8Array, count: number): Promise<Buffer[]> {
   const at = fc.nat(good.length - 1)
   // Most keep the length, or the outermost check would refuse nearly all.
   const edit = fc.oneof(
     { weight: 4, arbitrary: fc.tuple(at, fc.constant(1), fc.tuple(byte)) },
     { weight: 1, arbitrary: fc.tuple(at, fc.nat(8), fc.array(byte, { maxLength: 8 })) },
   )
-  return fc
-    .sample(fc.array(edit, { minLength: 1, maxLength: 3 }), { ...fuzzRuns(count), unbiased: true })
+  const drawn = await fc.sample(fc.array(edit, { minLength: 1, maxLength: 3 }), {
+    ...fuzzRuns(count),
+    plugins: [fc.unbiased()],
+  })
+  return drawn
     .map((edits) => {
       const bytes = [...good]
       for (const [start, removed, added] of edits) bytes.splice(start, removed, ...added)

@@ -70,7 +70,7 @@ it('SC-2, SC-9: neither side accepts a damaged certificate', async () => {
   // Found by this test: a list of names that cannot be parsed ended the client's process.
   const brokenNames = good.with(good.indexOf('stock') - 1, 99)
   let shown = 0
-  for (const signed of [brokenNames, ...damagedCopies(good, 300)]) {
+  for (const signed of [brokenNames, ...(await damagedCopies(good, 300))]) {
     const text = Buffer.concat([raw.subarray(0, 8), signed, raw.subarray(end)]).toString('base64')
     const cert = `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----\n`
     const damaged = { ...stock, cert }
@@ -95,7 +95,7 @@ it('SC-2, SC-9: neither side accepts a damaged certificate', async () => {
 
 it('SC-9: a listener outlives damaged handshakes, and accepts none', async () => {
   const keys = { scope: 'test', keys: [{ name: 'one', secret: new Uint8Array(32).fill(1) }] }
-  const hellos = damagedCopies(await clientHello(), 100)
+  const hellos = await damagedCopies(await clientHello(), 100)
   for (const tls of [stock, keys]) {
     const { address, seen, send } = await listener(tls)
     for (const hello of hellos) await send(hello)
@@ -156,14 +156,15 @@ function responded(bytes: Uint8Array): Uint8Array | undefined {
   return query && answerQuery(zone, query, 'datagram')
 }
 
-it('SC-9: a damaged DNS question gets a small answer or none, and that answer gets none', () => {
-  const results = damagedCopies(question, 5_000).flatMap((bytes) => responded(bytes) ?? [])
+it('SC-9: a damaged DNS question gets a small answer or none, and that answer gets none', async () => {
+  const questions = await damagedCopies(question, 5_000)
+  const results = questions.flatMap((bytes) => responded(bytes) ?? [])
   expect(results.length).toBeGreaterThan(1_000)
   expect(results.filter((bytes) => bytes.length > 1_232 || responded(bytes))).toEqual([])
 })
 
 it('SC-9: a damaged DNS answer gives records or "unavailable"', async () => {
-  const results = damagedCopies(responded(question) ?? Buffer.of(), 500)
+  const results = await damagedCopies(responded(question) ?? Buffer.of(), 500)
   const ends = new Set<unknown>()
   await inVirtualTime(async (_, world) => {
     let result: Uint8Array = Buffer.of()

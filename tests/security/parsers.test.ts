@@ -121,22 +121,22 @@ const parsers: Record<string, readonly [good: Uint8Array, parse: (bytes: Uint8Ar
     tracestate: textual('a=b, c@d=e', readTracestate),
   }
 
-it.each(Object.entries(parsers))('SC-9: %s', (_, [good, parse]) => {
+it.each(Object.entries(parsers))('SC-9: %s', async (_, [good, parse]) => {
   expect(parse(good)).toBeDefined()
   // Long runs of one piece find recursion, and patterns that backtrack.
-  const pumped = fc
-    .sample(fc.tuple(fc.nat(good.length - 1), fc.integer({ min: 1, max: 4 })), {
+  const pumped = (
+    await fc.sample(fc.tuple(fc.nat(good.length - 1), fc.integer({ min: 1, max: 4 })), {
       ...runs,
       numRuns: runs.numRuns / 10,
     })
-    .map(([at, length]) =>
-      Buffer.concat([
-        good.subarray(0, at),
-        Buffer.alloc(16_000, good.subarray(at, at + length)),
-        good.subarray(at),
-      ]),
-    )
-  const faults = [...damagedCopies(good, 100), ...pumped].filter((bytes) => {
+  ).map(([at, length]) =>
+    Buffer.concat([
+      good.subarray(0, at),
+      Buffer.alloc(16_000, good.subarray(at, at + length)),
+      good.subarray(at),
+    ]),
+  )
+  const faults = [...(await damagedCopies(good, 100)), ...pumped].filter((bytes) => {
     try {
       return serialize(parse(bytes)).length > 1_000 + 100 * bytes.length
     } catch (error) {
@@ -146,7 +146,7 @@ it.each(Object.entries(parsers))('SC-9: %s', (_, [good, parse]) => {
   expect(faults.map((bytes) => bytes.toString('hex', 0, 200))).toEqual([])
 })
 
-it('SC-9: a frame reader gives the same frames however bytes are cut, and none over its limit', () => {
+it('SC-9: a frame reader gives the same frames however bytes are cut, and none over its limit', async () => {
   function read(pieces: readonly Uint8Array[]) {
     const frames: unknown[] = []
     const reader = frameReader({
@@ -167,7 +167,7 @@ it('SC-9: a frame reader gives the same frames however bytes are cut, and none o
   const pieces = fc.array(
     fc.array(fc.constantFrom(0, 0, 0, 0, 1, 2, 3)).map((bytes) => Uint8Array.from(bytes)),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(
       pieces,
       (chunks) => void expect(read(chunks)).toEqual(read([Buffer.concat(chunks)])),
@@ -176,7 +176,7 @@ it('SC-9: a frame reader gives the same frames however bytes are cut, and none o
   )
 })
 
-it('SC-9: a cookie is found among others, and never in their names or values', () => {
+it('SC-9: a cookie is found among others, and never in their names or values', async () => {
   const word = fc.string({ unit: fc.constantFrom('id', '=', 'x', '.', '"', ',', ' ', 'é') })
   const other = fc.tuple(word, word).map(([name, value]) => `x${name}=${value}`)
   const property = fc.property(
@@ -188,5 +188,5 @@ it('SC-9: a cookie is found among others, and never in their names or values', (
       expect(cookieValue([...before, 'id=', ...after].join(gap), 'id')).toBeUndefined()
     },
   )
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })

@@ -74,7 +74,7 @@ describe.each(['postgres', 'mysql'] as const)('SC-9: SQL of %s', async (dialect)
     grammar(2),
   )
 
-  it('gives a tree with every parameter and the same text, or a refusal', () => {
+  it('gives a tree with every parameter and the same text, or a refusal', async () => {
     let accepted = 0
     const property = fc.property(statements, edits, (whole, list) => {
       const parsed = attempt(() => parse(edited(whole, list)))
@@ -93,21 +93,21 @@ describe.each(['postgres', 'mysql'] as const)('SC-9: SQL of %s', async (dialect)
           expect(render(statement, parameters, []).text).toBe(text)
       }
     })
-    fc.assert(property, fuzzRuns(400))
+    await fc.assert(property, fuzzRuns(400))
     expect(accepted).toBeGreaterThan(40)
   })
 
-  it('ends for long runs of any piece', () => {
+  it('ends for long runs of any piece', async () => {
     const property = fc.property(statements, fc.nat(), fc.nat(12), (text, position, length) => {
       const at = position % text.length
       attempt(() =>
         parse(text.slice(0, at) + text.slice(at, at + length).repeat(7_000) + text.slice(at)),
       )
     })
-    fc.assert(property, fuzzRuns(10))
+    await fc.assert(property, fuzzRuns(10))
   })
 
-  it('reads the rows that it leaves out of a long INSERT as it reads all others', () => {
+  it('reads the rows that it leaves out of a long INSERT as it reads all others', async () => {
     const described = (parsed: ReturnType<typeof parse>) =>
       parsed.map(({ text, tree, parameters }) => ({
         text: text.trimStart(),
@@ -154,7 +154,7 @@ describe.each(['postgres', 'mysql'] as const)('SC-9: SQL of %s', async (dialect)
       const isCondensed = (node) => node.kind === 'values' && node.samples.length < node.rows.length
       if (actual.some(({ tree }) => descendants(tree).some(isCondensed))) condensed++
     })
-    fc.assert(property, fuzzRuns(150))
+    await fc.assert(property, fuzzRuns(150))
     expect(condensed).toBeGreaterThan(10)
   })
 })

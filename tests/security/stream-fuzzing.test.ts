@@ -44,7 +44,7 @@ function fuzz<Message>(name: string, { message, encode, read, ownError }: Format
   }
   describe(`SC-9: ${name}`, () => {
     it('gives what was encoded', async () => {
-      const property = fc.asyncProperty(messages, chunkLengths, async (list, lengths) => {
+      const property = fc.property(messages, chunkLengths, async (list, lengths) => {
         expect(await outcome(cut(bytesOf(list), lengths))).toEqual(list)
       })
       await fc.assert(property, fuzzRuns(40))
@@ -52,7 +52,7 @@ function fuzz<Message>(name: string, { message, encode, read, ownError }: Format
 
     it('treats damaged bytes alike in any chunks', async () => {
       const input = damaged(messages.map(bytesOf))
-      const property = fc.asyncProperty(input, chunkLengths, async (bytes, lengths) => {
+      const property = fc.property(input, chunkLengths, async (bytes, lengths) => {
         const whole = await outcome([bytes])
         expect(await outcome(cut(bytes, lengths))).toEqual(whole)
         expect(serialize(whole).length).toBeLessThan(1_000 + 100 * bytes.length)
@@ -200,7 +200,7 @@ fuzz("replies of etcd's JSON gateway", {
   ownError: /^its reply/,
 })
 
-it('SC-9: a reply of etcd with a part of another type is read or refused, whatever length it claims', () => {
+it('SC-9: a reply of etcd with a part of another type is read or refused, whatever length it claims', async () => {
   const fraction = fc.noBias(fc.nat(999)).map((count) => count / 1_000)
   const property = fc.property(transaction, fraction, fraction, (good, ...fractions) => {
     const damage = damagedJson(JSON.stringify(good), () => fractions.pop())
@@ -211,7 +211,7 @@ it('SC-9: a reply of etcd with a part of another type is read or refused, whatev
       if (!isHoldfastError(error)) throw error
     }
   })
-  fc.assert(property, fuzzRuns(300))
+  await fc.assert(property, fuzzRuns(300))
 })
 
 describe('SC-9: CSV', () => {
@@ -231,7 +231,7 @@ describe('SC-9: CSV', () => {
     })
 
   it('gives what was encoded', async () => {
-    const property = fc.asyncProperty(table, splitBytes, async (given, splitBytes) => {
+    const property = fc.property(table, splitBytes, async (given, splitBytes) => {
       const expected = given.rows.map(([x, y]) => ({ x: `<${x}>`, y: `<${y}>` }))
       expect(await outcome(encode(given), { splitBytes, delimiter: ',' })).toEqual(expected)
     })
@@ -241,16 +241,11 @@ describe('SC-9: CSV', () => {
   it('treats damaged bytes alike in any splits', async () => {
     const options = fc.constantFrom({}, { delimiter: ',' }, { escape: '\\' })
     const input = damaged(table.map(encode))
-    const property = fc.asyncProperty(
-      input,
-      splitBytes,
-      options,
-      async (content, splitBytes, given) => {
-        expect(await outcome(content, { ...given, splitBytes })).toEqual(
-          await outcome(content, given),
-        )
-      },
-    )
+    const property = fc.property(input, splitBytes, options, async (content, splitBytes, given) => {
+      expect(await outcome(content, { ...given, splitBytes })).toEqual(
+        await outcome(content, given),
+      )
+    })
     await fc.assert(property, fuzzRuns(100))
   })
 })

@@ -49,12 +49,12 @@ it('SC-9: no damaged token is accepted, and none throws', async () => {
   const good = await bearer({ scope: 'read pay' })
   expect(await verify(good)).toEqual({ subject: 'ada', scopes: ['read', 'pay'] })
   const parts = good.slice(7).split('.')
-  const damaged = parts.flatMap((part, index) =>
-    damagedCopies(Buffer.from(part, 'base64url'), 400).map((bytes) =>
-      parts.with(index, bytes.toString('base64url')).join('.'),
-    ),
-  )
-  for (const bytes of damagedCopies(Buffer.from(`${parts[0]}.${parts[1]}.`), 400)) {
+  const damaged: string[] = []
+  for (const [index, part] of parts.entries()) {
+    for (const bytes of await damagedCopies(Buffer.from(part, 'base64url'), 400))
+      damaged.push(parts.with(index, bytes.toString('base64url')).join('.'))
+  }
+  for (const bytes of await damagedCopies(Buffer.from(`${parts[0]}.${parts[1]}.`), 400)) {
     damaged.push(bytes.toString('latin1') + parts[2])
   }
   for (const token of damaged)

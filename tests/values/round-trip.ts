@@ -111,7 +111,7 @@ export function testRoundTrips({ engine, isEncrypted, runs, readerBuild }: Plan)
 
     it.each(names)('%s gives back what it was given', async (name) => {
       const [reader, writer] = sides.map((side) => side[name])
-      const property = fc.asyncProperty(anyValue, anyValue, anyValue, async (one, two, three) => {
+      const property = fc.property(anyValue, anyValue, anyValue, async (one, two, three) => {
         const id = `id-${++count}`
         const value = { one, two, three }
         await writer.write(id, value)

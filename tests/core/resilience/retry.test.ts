@@ -210,8 +210,8 @@ describe('retry', () => {
 })
 
 describe('backoff', () => {
-  it('RY-2: pauses stay within base, growth and cap, for both kinds of jitter', () => {
-    fc.assert(
+  it('RY-2: pauses stay within base, growth and cap, for both kinds of jitter', async () => {
+    await fc.assert(
       fc.property(
         fc.nat(),
         fc.integer({ min: 1, max: 1_000 }),

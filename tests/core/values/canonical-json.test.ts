@@ -15,7 +15,7 @@ const key = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 3 }),
 )
 
-test('canonical JSON is what a replacer that sorts gives', () => {
+test('canonical JSON is what a replacer that sorts gives', async () => {
   const anything = fc.anything({
     key,
     withBoxedValues: true,
@@ -25,7 +25,7 @@ test('canonical JSON is what a replacer that sorts gives', () => {
     withSparseArray: true,
   })
   const values = fc.oneof(anything, fc.anything({ key, withDate: true }), fc.jsonValue())
-  fc.assert(
+  await fc.assert(
     fc.property(values, (value) => storedCanonicalJson('a value', value) === reference(value)),
     { seed: 1, numRuns: 2_000 },
   )

@@ -8,7 +8,7 @@ import { parseValue, stringifyValue } from '../../../src/core/values/json/text.t
 import { createSerializer } from '../../../src/core/values/serializer.ts'
 import { anyValue, asJson, expected, fingerprint } from '../../values/arbitraries.ts'
 
-it('the lossless codec writes the text of devalue', () => {
+it('the lossless codec writes the text of devalue', async () => {
   const leaf = fc.oneof(
     fc.date(),
     fc.double(),
@@ -33,22 +33,22 @@ it('the lossless codec writes the text of devalue', () => {
         expect(textOf(() => lossless.encode(value).$devalue)).toBe(textOf(() => stringify(value)))
     },
   )
-  fc.assert(property, { numRuns: 500, seed: 1 })
+  await fc.assert(property, { numRuns: 500, seed: 1 })
 })
 
 describe('the default encoding', () => {
   const values = createSerializer('the payload')
 
-  it('gives every value back, from the text that JSON.stringify writes', () => {
+  it('gives every value back, from the text that JSON.stringify writes', async () => {
     const property = fc.property(anyValue, (member) => {
       const text = stringifyValue('x', [member])
       expect(text.trimEnd()).toBe(asJson([member]))
       expect(fingerprint(parseValue(text))).toBe(fingerprint(expected([member])))
     })
-    fc.assert(property, { numRuns: 1_000 })
+    await fc.assert(property, { numRuns: 1_000 })
   })
 
-  it('embeds and decodes copies that equal those through JSON', () => {
+  it('embeds and decodes copies that equal those through JSON', async () => {
     const property = fc.property(fc.oneof(anyValue, fc.jsonValue()), (member) => {
       const value = { member, nested: [{}] }
       const stored = values.encode(value)
@@ -56,7 +56,7 @@ describe('the default encoding', () => {
       expect(fingerprint(copy)).toBe(fingerprint(values.parse(values.stringify(value))))
       expect(new Set([value.nested[0], stored.nested?.[0], copy.nested[0]]).size).toBe(3)
     })
-    fc.assert(property, { numRuns: 500, seed: 1 })
+    await fc.assert(property, { numRuns: 500, seed: 1 })
     const text = '{"__proto__":{"isAdmin":true}}'
     expect(JSON.stringify(values.decode(values.encode(JSON.parse(text))))).toBe(text)
   })

@@ -282,7 +282,7 @@ describe('an update under a schema', () => {
       { maxLength: 40 },
     )
     await fc.assert(
-      fc.asyncProperty(edits, async (rows) => {
+      fc.property(edits, async (rows) => {
         const first = rows.map(({ price }, at) => ({ name: `n${at}`, count: 1, price }))
         const edit = (list) =>
           [...rows.entries()]

@@ -52,25 +52,25 @@ function parse(chunks: readonly Buffer[]) {
   return result
 }
 
-it('reads the same replies in any chunks', () => {
+it('reads the same replies in any chunks', async () => {
   const property = fc.property(replies, splitPoints, (sent, places) => {
     const bytes = Buffer.concat(sent.map(bytesOf))
     expect(parse(chunksOf(bytes, places))).toEqual({ read: sent, faults: [] })
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('gives only the complete replies of a truncated stream', () => {
+it('gives only the complete replies of a truncated stream', async () => {
   const property = fc.property(replies, fc.nat(), (sent, at) => {
     const parts = sent.map(bytesOf)
     const missing = 1 + (at % (parts.at(-1)?.length ?? 1))
     const bytes = Buffer.concat(parts).subarray(0, -missing)
     expect(parse([bytes])).toEqual({ read: sent.slice(0, -1), faults: [] })
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('treats damaged bytes alike in any chunks, and reports them once', () => {
+it('treats damaged bytes alike in any chunks, and reports them once', async () => {
   const property = fc.property(replies, splitPoints, garbage, (sent, places, noise) => {
     const bytes = damaged(Buffer.concat(sent.map(bytesOf)), places, noise)
     const whole = parse([bytes, noise, Buffer.alloc(2 * lineBytesMax, 'x')])
@@ -78,10 +78,10 @@ it('treats damaged bytes alike in any chunks, and reports them once', () => {
     const chunks = [...chunksOf(bytes, places), noise, Buffer.alloc(2 * lineBytesMax, 'x')]
     expect(parse(chunks)).toEqual(whole)
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('refuses an impossible size before any byte of the value', () => {
+it('refuses an impossible size before any byte of the value', async () => {
   const size = fc.oneof(
     fc.bigInt({ min: BigInt(itemBytesMax + 1), max: 2n ** 80n }),
     fc.constantFrom('-1', '', 'NaN', '1e3', '0x10', '1.5'),
@@ -90,7 +90,7 @@ it('refuses an impossible size before any byte of the value', () => {
     const { faults } = parse([Buffer.from(`VA ${declared} c1\r\n`)])
     expect(faults).toEqual([expect.stringContaining('whose size is not')])
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
 it.each([

@@ -94,7 +94,7 @@ it('no separator of a number is stored or searched as it is', async () => {
   const analysis = await loadAnalysis(2, 'german')
   const asTyped = { isPrefix: true, countMax: 64 }
   const pieces = [...'.,.,10a- ²٣٫．２茶ก\u0301', '000', '1.'.repeat(600)]
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...pieces)), (chosen) => {
       const text = chosen.join('')
       for (const word of analysis.index([{ text, weight: 1 }]).words)
@@ -118,12 +118,12 @@ it(
   }),
 )
 
-it('a text in ASCII has the words that it has beside other letters', () => {
+it('a text in ASCII has the words that it has beside other letters', async () => {
   const piece = fc.oneof(
     fc.string({ unit: 'binary-ascii' }),
     fc.constantFrom(63, 64, 65, 1_001).map((length) => 'A'.repeat(length)),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece), (pieces) => {
       const text = pieces.join('')
       expect([...tokenize(text), 'e']).toEqual(tokenize(`${text} é`))

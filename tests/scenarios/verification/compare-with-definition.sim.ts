@@ -11,13 +11,13 @@ function balanced(met: { yes: number; no: number }): void {
 }
 
 /** The checker says violation exactly if the definition does. */
-export function compared<History>(
+export async function compared<History>(
   histories: fc.Arbitrary<History>,
   checker: (history: History) => { readonly verdict: string },
   wrong: (history: History) => boolean,
-): void {
+): Promise<void> {
   const met = { yes: 0, no: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(histories, (history) => {
       const expected = wrong(history)
       met[expected ? 'yes' : 'no'] += 1

@@ -1,4 +1,4 @@
-import { assert, check, constantFrom, integer, property, record } from 'fast-check'
+import { assert, constantFrom, integer, property, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { checkIsolation } from '../../../src/testing/verification/isolation/check.ts'
 import type { IsolationLevel } from '../../../src/testing/verification/isolation/levels.ts'
@@ -109,9 +109,9 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
     ['strict-serializable', realTime],
   ] as const
 
-  it.each(cases)('list-append, every append read: %s agrees both ways', (level, order) => {
+  it.each(cases)('list-append, every append read: %s agrees both ways', async (level, order) => {
     let [explained, refuted] = [0, 0]
-    assert(
+    await assert(
       property(shape, integer(), ({ seed, ...rest }, disturbance) => {
         const options = { ...rest, model: 'list-append', seed, stepsMax: 3 } as const
         const recorded = recordedHistory(options) as readonly ListTransaction[]
@@ -139,37 +139,40 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
     ['strong-snapshot-isolation', realTime],
   ] as const
 
-  it.each(snapshotCases)('list-append, every append read: %s agrees both ways', (level, order) => {
-    let [explained, refuted] = [0, 0]
-    const small = record({
-      seed: integer({ min: 1, max: 2 ** 30 }),
-      kind: constantFrom(...kinds),
-      transactions: integer({ min: 2, max: 5 }),
-      processes: integer({ min: 1, max: 3 }),
-      keys: integer({ min: 1, max: 2 }),
-    })
-    assert(
-      property(small, integer(), ({ seed, ...rest }, disturbance) => {
-        const options = { ...rest, model: 'list-append', seed, stepsMax: 3 } as const
-        const recorded = recordedHistory(options) as readonly ListTransaction[]
-        const raw = disturbance % 2 === 0 ? recorded : disturbed(recorded, disturbance)
-        const history = withFinalReads(raw as readonly ListTransaction[]).filter(
-          ({ status }) => status === 'committed',
-        )
-        const report = checkIsolation(history, { model: 'list-append', level })
-        const expected = explainableBySnapshots(history, order)
-        if (expected) explained += 1
-        else refuted += 1
-        return (report.verdict === 'violation') === !expected
-      }),
-      { numRuns: 1_500 },
-    )
-    expect(explained).toBeGreaterThan(50)
-    expect(refuted).toBeGreaterThan(50)
-  })
+  it.each(snapshotCases)(
+    'list-append, every append read: %s agrees both ways',
+    async (level, order) => {
+      let [explained, refuted] = [0, 0]
+      const small = record({
+        seed: integer({ min: 1, max: 2 ** 30 }),
+        kind: constantFrom(...kinds),
+        transactions: integer({ min: 2, max: 5 }),
+        processes: integer({ min: 1, max: 3 }),
+        keys: integer({ min: 1, max: 2 }),
+      })
+      await assert(
+        property(small, integer(), ({ seed, ...rest }, disturbance) => {
+          const options = { ...rest, model: 'list-append', seed, stepsMax: 3 } as const
+          const recorded = recordedHistory(options) as readonly ListTransaction[]
+          const raw = disturbance % 2 === 0 ? recorded : disturbed(recorded, disturbance)
+          const history = withFinalReads(raw as readonly ListTransaction[]).filter(
+            ({ status }) => status === 'committed',
+          )
+          const report = checkIsolation(history, { model: 'list-append', level })
+          const expected = explainableBySnapshots(history, order)
+          if (expected) explained += 1
+          else refuted += 1
+          return (report.verdict === 'violation') === !expected
+        }),
+        { numRuns: 1_500 },
+      )
+      expect(explained).toBeGreaterThan(50)
+      expect(refuted).toBeGreaterThan(50)
+    },
+  )
 
-  it.each(cases)('list-append, as recorded: %s never alarmed in vain', (level, order) => {
-    assert(
+  it.each(cases)('list-append, as recorded: %s never alarmed in vain', async (level, order) => {
+    await assert(
       property(shape, integer(), ({ seed, ...rest }, disturbance) => {
         const recorded = recordedHistory({ ...rest, model: 'list-append', seed, stepsMax: 3 })
         const history = disturbed(recorded, disturbance) as readonly ListTransaction[]
@@ -180,9 +183,9 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
     )
   })
 
-  it.each(cases)('rw-register: %s never alarmed in vain', (level, order) => {
+  it.each(cases)('rw-register: %s never alarmed in vain', async (level, order) => {
     let refuted = 0
-    assert(
+    await assert(
       property(shape, ({ seed, ...rest }) => {
         const options = { ...rest, model: 'rw-register', seed, stepsMax: 3 } as const
         const history = recordedHistory(options) as readonly RegisterTransaction[]
@@ -229,7 +232,7 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
     ],
   ]
 
-  it.each(brokenCheckers)('G-14 (d): notices a judge that %s', (_, checker) => {
+  it.each(brokenCheckers)('G-14 (d): notices a judge that %s', async (_, checker) => {
     const disagrees = property(shape, integer(), ({ seed, ...rest }, disturbance) => {
       const options = { ...rest, model: 'list-append', seed, stepsMax: 3 } as const
       const recorded = recordedHistory(options) as readonly ListTransaction[]
@@ -239,6 +242,6 @@ describe('G-14, IS-5: beside an oracle that tries every order', () => {
       return checker(history) === !explainable(history, realTime)
     })
     // The same runs every time: how rare a history that tells them apart is differs from checker to checker.
-    expect(check(disagrees, { numRuns: 5_000, seed: 1 }).failed).toBe(true)
+    await expect(assert(disagrees, { numRuns: 5_000, seed: 1 })).rejects.toThrow('Property failed')
   })
 })

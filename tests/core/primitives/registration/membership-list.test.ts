@@ -74,7 +74,7 @@ describe('membershipList', () => {
     expect(known.apply(put(entryOf('i0', 1)), 0)).toEqual([])
   })
 
-  it('RG-2: changes after a snapshot give the same as a later snapshot', () => {
+  it('RG-2: changes after a snapshot give the same as a later snapshot', async () => {
     const steps = fc.array(
       fc.record({
         name: fc.constantFrom('a', 'b', 'c'),
@@ -82,7 +82,7 @@ describe('membershipList', () => {
       }),
       { maxLength: 60 },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.nat(), (history, cut) => {
         const store = new Map<string, RegistryEntry>()
         const [byChanges, bySnapshots] = [fresh(), fresh()]

@@ -40,7 +40,7 @@ it.each(['push', 'pull', 'push-pull'] as const)(
   },
 )
 
-it('GO-2: merging is idempotent, commutative and associative', () => {
+it('GO-2: merging is idempotent, commutative and associative', async () => {
   const cell = fc.tuple(
     fc.constantFrom('a', 'b', 'c'),
     fc.nat(1),
@@ -54,7 +54,7 @@ it('GO-2: merging is idempotent, commutative and associative', () => {
     expect(join(a, b)).toEqual(join(b, a))
     expect(join(join(a, b), c)).toEqual(join(a, join(b, c)))
   })
-  fc.assert(laws, { seed: 1, numRuns: 300 })
+  await fc.assert(laws, { seed: 1, numRuns: 300 })
 })
 
 it('GO-2: a large state travels in bounded pieces, and one difference in it costs a few packets', () => {

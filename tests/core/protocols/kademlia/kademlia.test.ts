@@ -122,7 +122,7 @@ it('DH-5: a lookup that is led on with ever closer addresses ends', () => {
   expect(outputs.events.at(-1)).toMatchObject({ type: 'got', requests: 512 })
 })
 
-it('DH-5: a random message is refused before it changes anything, or leaves the table within its bounds', () => {
+it('DH-5: a random message is refused before it changes anything, or leaves the table within its bounds', async () => {
   const machine = lonely()
   const junk = fc.jsonValue({ maxDepth: 1 })
   const type = fc.constantFrom('ping', 'leave', 'find-node', 'find-value', 'store', 'reply', '?')
@@ -130,7 +130,7 @@ it('DH-5: a random message is refused before it changes anything, or leaves the 
     junk,
     fc.record({ type, key: junk, target: junk, copy: junk, contacts: junk }),
   )
-  for (const [from, body] of fc.sample(bodies, { seed: 1, numRuns: 500 }).entries()) {
+  for (const [from, body] of (await fc.sample(bodies, { seed: 1, numRuns: 500 })).entries()) {
     const before = machine.view()
     try {
       machine.receive(0, String(from), { id: 1, incarnation: 1, body } as KademliaMessage)

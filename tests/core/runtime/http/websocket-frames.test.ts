@@ -14,7 +14,7 @@ function frame(length: number, isMasked: boolean): Buffer {
   return Buffer.concat([head, extended, Buffer.alloc((isMasked ? 4 : 0) + length, 0x88)])
 }
 
-it('DS-2: finds the end of the current frame, wherever the stream is cut', () => {
+it('DS-2: finds the end of the current frame, wherever the stream is cut', async () => {
   const frames = fc.tuple(fc.constantFrom(0, 1, 125, 126, 65_535, 65_536), fc.boolean())
   const property = fc.property(
     fc.array(frames, { minLength: 1, maxLength: 4 }),
@@ -33,13 +33,13 @@ it('DS-2: finds the end of the current frame, wherever the stream is cut', () =>
       expect([boundaries.isBetweenFrames, boundaries.hasClosed]).toEqual([true, false])
     },
   )
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('SC-9: reads arbitrary bytes to their end', () => {
+it('SC-9: reads arbitrary bytes to their end', async () => {
   const property = fc.property(fc.array(fc.uint8Array({ maxLength: 40 })), (chunks) => {
     const boundaries = new FrameBoundaries()
     for (const chunk of chunks) expect(boundaries.read(chunk, false)).toBe(chunk.length)
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })

@@ -20,7 +20,7 @@ it.each([
   expect(sqlCode(sql, dialect).trim().replaceAll(/\s+/g, ' ')).toBe(code)
 })
 
-it('loses no character of any text', () => {
+it('loses no character of any text', async () => {
   const texts = fc.string({ unit: fc.constantFrom(...'\'"`[]\\$e-#!\n ', '/*', '*/') })
   const dialects = fc.constantFrom('postgres', 'mysql', 'sqlite', 'spark')
   const isKept = fc.property(
@@ -31,7 +31,7 @@ it('loses no character of any text', () => {
         .map(({ text }) => text)
         .join('') === sql,
   )
-  expect(fc.check(isKept, { seed: 1, numRuns: 2_000 }).counterexample).toBeNull()
+  await fc.assert(isKept, { seed: 1, numRuns: 2_000 })
 })
 
 it('numbers only the question marks that are code', () => {

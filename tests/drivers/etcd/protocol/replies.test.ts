@@ -45,7 +45,7 @@ const transacted = fc.record({
 describe('the JSON gateway', () => {
   it('gives the same lines from any chunks', async () => {
     const lines = fc.array(fc.string({ unit: 'grapheme', minLength: 1 }))
-    const property = fc.asyncProperty(lines, splitPoints, async (sent, places) => {
+    const property = fc.property(lines, splitPoints, async (sent, places) => {
       const chunks = chunksOf(Buffer.from(sent.join('\n')), places)
       expect(await all(readLines(chunks))).toEqual(sent)
       expect(await readText(chunks)).toBe(sent.join('\n'))
@@ -53,7 +53,7 @@ describe('the JSON gateway', () => {
     await fc.assert(property, runs)
   })
 
-  it('never takes a truncated message for a reply', () => {
+  it('never takes a truncated message for a reply', async () => {
     const property = fc.property(transacted, fc.nat(), (json, at) => {
       const text = JSON.stringify(json)
       expect(parseReply(200, text)).toEqual({ json })
@@ -61,10 +61,10 @@ describe('the JSON gateway', () => {
         'not a message of etcd',
       )
     })
-    fc.assert(property, runs)
+    await fc.assert(property, runs)
   })
 
-  it('makes a short refusal of any failed response, with an unknown outcome for 5xx', () => {
+  it('makes a short refusal of any failed response, with an unknown outcome for 5xx', async () => {
     const body = fc.oneof(garbage.map(String), fc.json(), fc.constant('<p>\n'.repeat(10_000)))
     const property = fc.property(fc.integer({ min: 300, max: 599 }), body, (status, text) => {
       const reply = parseReply(status, text)
@@ -72,16 +72,16 @@ describe('the JSON gateway', () => {
       expect(reply).toMatchObject({ error: { message } })
       expect('error' in reply && reply.error.outcome === 'unknown').toBe(status >= 500)
     })
-    fc.assert(property, runs)
+    await fc.assert(property, runs)
   })
 
-  it('gives fields of the wrong type an unknown outcome', () => {
+  it('gives fields of the wrong type an unknown outcome', async () => {
     const wrong = fc.constantFrom<unknown>('x', '1.5', {}, [1, 2])
     const property = fc.property(transacted, wrong, (json, revision) => {
       const read = () => readReply(parseTransactionResult, { ...json, header: { revision } })
       expect(read).toThrow(expect.objectContaining({ outcome: 'unknown' }))
     })
-    fc.assert(property, runs)
+    await fc.assert(property, runs)
   })
 
   it('stops reading at the limit', async () => {
@@ -110,22 +110,17 @@ describe('gRPC', () => {
     Buffer.concat(sent.map((one) => encodeFrame(message, one)))
 
   it('gives the same messages from any chunks, and refuses a truncated one', async () => {
-    const property = fc.asyncProperty(
-      stream,
-      splitPoints,
-      fc.nat(9),
-      async (sent, places, missing) => {
-        const bytes = bytesOf(sent)
-        expect(await all(readMessages(chunksOf(bytes, places), message))).toEqual(sent)
-        const truncated = all(readMessages([bytes.subarray(0, -1 - missing)], message))
-        await expect(truncated).rejects.toThrow('not a message of etcd')
-      },
-    )
+    const property = fc.property(stream, splitPoints, fc.nat(9), async (sent, places, missing) => {
+      const bytes = bytesOf(sent)
+      expect(await all(readMessages(chunksOf(bytes, places), message))).toEqual(sent)
+      const truncated = all(readMessages([bytes.subarray(0, -1 - missing)], message))
+      await expect(truncated).rejects.toThrow('not a message of etcd')
+    })
     await fc.assert(property, runs)
   })
 
   it('reads damaged bytes as typed fields, or says that they are malformed', async () => {
-    const property = fc.asyncProperty(stream, splitPoints, garbage, async (sent, places, noise) => {
+    const property = fc.property(stream, splitPoints, garbage, async (sent, places, noise) => {
       await all(readMessages([damaged(bytesOf(sent), places, noise)], message)).then(
         (read) => read.map((json) => readReply(parseTransactionResult, json)),
         (error: Error) => expect(error.message).toMatch(/^its reply /),
@@ -136,7 +131,7 @@ describe('gRPC', () => {
 
   it('refuses a huge length before any byte of the message', async () => {
     const length = fc.integer({ min: replyBytesMax + 1, max: 2 ** 32 - 1 })
-    const property = fc.asyncProperty(length, async (declared) => {
+    const property = fc.property(length, async (declared) => {
       const [head, count] = [Buffer.alloc(5), { chunks: 0 }]
       head.writeUInt32BE(declared, 1)
       await expect(all(readMessages(endless(head, head, count), message))).rejects.toThrow(

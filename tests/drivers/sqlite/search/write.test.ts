@@ -48,7 +48,7 @@ const batches = fc.array(
   { minLength: 1, maxLength: 4 },
 )
 
-it('bulk writes and single writes give the same tables and answers', () => {
+it('bulk writes and single writes give the same tables and answers', async () => {
   const property = fc.property(batches, (all) => {
     const [bulk, single] = [shard(), shard()]
     for (const batch of all) {
@@ -56,7 +56,7 @@ it('bulk writes and single writes give the same tables and answers', () => {
       expect(bulk.content()).toEqual(single.content())
     }
   })
-  fc.assert(property, { numRuns: Number(process.env.HOLDFAST_SEEDS ?? 10) })
+  await fc.assert(property, { numRuns: Number(process.env.HOLDFAST_SEEDS ?? 10) })
 })
 
 it('a bulk write scans no table of the shard', () => {

@@ -34,24 +34,24 @@ function split(chunks: readonly Buffer[]) {
 const framed = (bytes: Buffer): Buffer => new JuteWriter().bytes(bytes).frame().subarray(4)
 const messages = fc.array(garbage, { minLength: 1 })
 
-it('splits the same messages from any chunks', () => {
+it('splits the same messages from any chunks', async () => {
   const property = fc.property(messages, splitPoints, (sent, places) => {
     const bytes = Buffer.concat(sent.map(framed))
     expect(split(chunksOf(bytes, places))).toEqual({ read: sent, faults: [] })
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('gives only the complete messages of a truncated stream', () => {
+it('gives only the complete messages of a truncated stream', async () => {
   const property = fc.property(messages, fc.nat(), (sent, at) => {
     const parts = sent.map(framed)
     const bytes = Buffer.concat(parts).subarray(0, -1 - (at % (parts.at(-1)?.length ?? 1)))
     expect(split([bytes])).toEqual({ read: sent.slice(0, -1), faults: [] })
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('refuses an impossible length at its fourth byte, and ignores the rest', () => {
+it('refuses an impossible length at its fourth byte, and ignores the rest', async () => {
   const length = fc.oneof(fc.integer({ max: -1 }), fc.integer({ min: messageBytesMax + 1 }))
   const property = fc.property(length, garbage, (declared, noise) => {
     const head = new JuteWriter().int(declared).frame().subarray(4)
@@ -59,7 +59,7 @@ it('refuses an impossible length at its fourth byte, and ignores the rest', () =
     expect(split([head])).toEqual(refused)
     expect(split([head, framed(noise)])).toEqual(refused)
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
 const stat = (to: JuteWriter): JuteWriter =>
@@ -96,16 +96,16 @@ const responses = fc.tuple(fc.nat(3), text, fc.array(text)).map(([kind, path, na
   return { bytes: written.frame().subarray(4), read, expected }
 })
 
-it('reads a whole response, and gives a truncated one an unknown outcome', () => {
+it('reads a whole response, and gives a truncated one an unknown outcome', async () => {
   const property = fc.property(responses, fc.nat(), ({ bytes, read, expected }, at) => {
     expect(read(new JuteReader(bytes))).toEqual(expected)
     const truncated = () => read(new JuteReader(bytes.subarray(0, at % bytes.length)))
     expect(truncated).toThrow(expect.objectContaining({ outcome: 'unknown' }))
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('throws only errors of Holdfast at damaged responses and at huge counts', () => {
+it('throws only errors of Holdfast at damaged responses and at huge counts', async () => {
   const property = fc.property(
     responses,
     splitPoints,
@@ -122,7 +122,7 @@ it('throws only errors of Holdfast at damaged responses and at huge counts', () 
       }
     },
   )
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
 it.each([

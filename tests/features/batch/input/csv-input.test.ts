@@ -70,7 +70,7 @@ it('MR-4: arbitrary cells, line ends and splits give the records that csv-parse 
   const table = fc.array(fc.tuple(cell, cell), { minLength: 1, maxLength: 6 })
   const quoted = (text: string) =>
     /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
-  const property = fc.asyncProperty(
+  const property = fc.property(
     table,
     fc.constantFrom('\n', '\r\n', '\r'),
     fc.integer({ min: 1, max: 30 }),

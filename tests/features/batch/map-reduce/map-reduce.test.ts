@@ -64,7 +64,7 @@ it(
       fc.constantFrom('', '__proto__', 'a\tb\n', '\ud800'),
       fc.constant('hot'),
     )
-    const pairs = fc.sample(fc.tuple(key, text), { seed: 1, numRuns: 600 })
+    const pairs = await fc.sample(fc.tuple(key, text), { seed: 1, numRuns: 600 })
     await writeFile(node.runtime, '/pairs', asLines(pairs))
     const join = (_key: string, values: Iterable<string>) => [...values].join('|')
     const options = { map: (pair: [string, string]) => [pair], reduce: join }

@@ -50,8 +50,8 @@ async function task(
   return output.map((line) => line.split('\t'))
 }
 
-it('SQL-6: keys keep their order and their content as plain ASCII', () => {
-  const keys = fc.sample(key, { seed: 1, numRuns: 500 })
+it('SQL-6: keys keep their order and their content as plain ASCII', async () => {
+  const keys = await fc.sample(key, { seed: 1, numRuns: 500 })
   const sortable = keys.map(encodeKey).sort()
   expect(sortable.join('')).toMatch(/^[ -~]*$/)
   expect(sortable.map(decodeKey)).toEqual(keys.sort())
@@ -60,7 +60,7 @@ it('SQL-6: keys keep their order and their content as plain ASCII', () => {
 it(
   'SQL-6: values keep the order of the input, and a lost line is noticed',
   withNode(async ({ node: { runtime } }) => {
-    const pairs = fc.sample(fc.tuple(key, key), { seed: 2, numRuns: 200 })
+    const pairs = await fc.sample(fc.tuple(key, key), { seed: 2, numRuns: 200 })
     await writeFile(runtime, '/pairs', asLines(pairs))
     const input = jsonLines('/pairs', { splitBytes: 500 })
     const splits = computeSplits(

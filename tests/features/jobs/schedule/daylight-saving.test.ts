@@ -81,7 +81,7 @@ it('every night of the table has a transition', () => {
   }
 })
 
-it('due times across daylight saving equal those of a clock that is watched', () => {
+it('due times across daylight saving equal those of a clock that is watched', async () => {
   const property = fc.property(
     fc.nat(nights.length - 1),
     lines,
@@ -101,7 +101,7 @@ it('due times across daylight saving equal those of a clock that is watched', ()
       if (after !== undefined) expect(times.next(midMs)).toBe(after)
     },
   )
-  fc.assert(property, { seed: 25, numRuns: 200 })
+  await fc.assert(property, { seed: 25, numRuns: 200 })
 })
 
 it('a transition months ahead counts as one tomorrow does', () => {

@@ -11,7 +11,7 @@ import { inVirtualTime } from '../../../../src/api/testing.ts'
 const runs = { seed: 17, numRuns: 100 }
 const steps = fc.array(fc.tuple(fc.nat(3), fc.nat(30)), { minLength: 10, maxLength: 25 })
 
-it('VC-1, VC-5: vector and Lamport clocks agree with the happens-before graph', () => {
+it('VC-1, VC-5: vector and Lamport clocks agree with the happens-before graph', async () => {
   const property = fc.property(steps, (taken) => {
     const lamport = [0, 1, 2, 3].map((tiebreak) => lamportClock({ tiebreak }))
     const origin = { replica: -1, past: new Set<number>(), clock: vectorClock(), time: 0n }
@@ -35,10 +35,10 @@ it('VC-1, VC-5: vector and Lamport clocks agree with the happens-before graph', 
       }),
     )
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('VC-2, VC-3: dotted versions keep exactly the writes that nobody has seen, in one entry', () => {
+it('VC-2, VC-3: dotted versions keep exactly the writes that nobody has seen, in one entry', async () => {
   const property = fc.property(steps, (taken) => {
     let siblings: { id: number; version: ReturnType<typeof dottedVersion> }[] = []
     let expected: number[] = []
@@ -56,7 +56,7 @@ it('VC-2, VC-3: dotted versions keep exactly the writes that nobody has seen, in
     })
     expect(String(stored)).toBe(`server:${taken.length}`)
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
   const first = vectorClock('server:1')
   expect(dottedVersion('server', vectorClock(), first).compare(first)).toBe('concurrent')
 })
@@ -91,7 +91,7 @@ it('VC-5: hybrid times grow over receipts, overflows, and restarts with a clock 
     await Promise.all([second.stop(), third.stop()])
   }))
 
-it('VC-2: dotted versions compare as the sets of writes that they include', () => {
+it('VC-2: dotted versions compare as the sets of writes that they include', async () => {
   const property = fc.property(steps, (taken) => {
     const reads = [vectorClock()]
     const writes = taken.map(([server, choice]) => {
@@ -108,7 +108,7 @@ it('VC-2: dotted versions compare as the sets of writes that they include', () =
       }
     }
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
 it('VC-5: restarts do not put a hybrid clock ahead of its machine, whatever skewMaxMs is', () =>

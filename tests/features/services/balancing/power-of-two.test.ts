@@ -83,8 +83,8 @@ function check(balancer: TwoChoicesPicker, history: readonly Step[]): void {
 }
 
 describe('power of two', () => {
-  it('LB-1, LB-2, LB-5: in flight counts each choice once, ends at zero; nobody gone is chosen', () => {
-    fc.assert(
+  it('LB-1, LB-2, LB-5: in flight counts each choice once, ends at zero; nobody gone is chosen', async () => {
+    await fc.assert(
       fc.property(fc.nat(), steps, (seed, history) =>
         check(powerOfTwoPicker(seeded(seed), callsInFlight), history),
       ),
@@ -92,7 +92,7 @@ describe('power of two', () => {
     )
   })
 
-  it('the checker sees a finish that counts twice (negative control)', () => {
+  it('the checker sees a finish that counts twice (negative control)', async () => {
     const property = fc.property(fc.nat(), steps, (seed, history) => {
       const balancer = powerOfTwoPicker(seeded(seed), callsInFlight)
       let wrong = 0
@@ -108,7 +108,7 @@ describe('power of two', () => {
         history,
       )
     })
-    expect(fc.check(property, { seed: 12, numRuns: 500 }).failed).toBe(true)
+    await expect(fc.assert(property, { seed: 12, numRuns: 500 })).rejects.toThrow('Property failed')
   })
 
   it('PC-2: two distinct candidates, so of two endpoints the idle one is always taken', () => {

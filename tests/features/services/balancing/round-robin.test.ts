@@ -60,8 +60,8 @@ describe('round robin', () => {
     }
   })
 
-  it('RR-1, LB-1: fair between those who stay, whatever comes and goes between picks', () => {
-    fc.assert(
+  it('RR-1, LB-1: fair between those who stay, whatever comes and goes between picks', async () => {
+    await fc.assert(
       fc.property(fc.nat(), histories, (seed, history) => {
         check(roundRobinPicker(seeded(seed)), history)
       }),
@@ -69,7 +69,7 @@ describe('round robin', () => {
     )
   })
 
-  it('the checker sees a ring that starts again at each change (negative control)', () => {
+  it('the checker sees a ring that starts again at each change (negative control)', async () => {
     const forgetful = (seed: number): Picker => {
       let inner = roundRobinPicker(seeded(seed))
       return {
@@ -84,7 +84,7 @@ describe('round robin', () => {
     const property = fc.property(fc.nat(), histories, (seed, history) => {
       check(forgetful(seed), history)
     })
-    expect(fc.check(property, { seed: 11, numRuns: 500 }).failed).toBe(true)
+    await expect(fc.assert(property, { seed: 11, numRuns: 500 })).rejects.toThrow('Property failed')
   })
 
   it('LB-1: the turn of a removed endpoint goes to nobody twice', () => {

@@ -161,12 +161,12 @@ describe('DNS server', () => {
         .tuple(fc.nat(good.length - 1), fc.uint8Array({ maxLength: 40 }))
         .map(([at, more]) => Uint8Array.of(...good.subarray(0, at), ...more))
       const garbage = fc.oneof(fc.uint8Array({ maxLength: 600 }), damaged)
-      for (const bytes of fc.sample(garbage, { numRuns: 3_000, seed: 5 }))
+      for (const bytes of await fc.sample(garbage, { numRuns: 3_000, seed: 5 }))
         socket.send(server, bytes)
       // A name that points at itself.
       const loop = Uint8Array.of(0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0xc0, 12, 0, 1, 0, 1)
       socket.send(server, loop)
-      for (const bytes of fc.sample(garbage, { numRuns: 300, seed: 6 })) {
+      for (const bytes of await fc.sample(garbage, { numRuns: 300, seed: 6 })) {
         const stream = await network.connect(server, { timeoutMs: 1_000 })
         stream.write(bytes)
         stream.write(frameMessage(good))

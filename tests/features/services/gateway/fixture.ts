@@ -175,17 +175,17 @@ export function http2To(url: string, options: object = {}): ClientHttp2Session {
 }
 
 /** The same on every run: each is one of the originals with up to three pieces replaced. */
-export function mutations(originals: readonly string[], numRuns: number): Buffer[] {
+export async function mutations(originals: readonly string[], numRuns: number): Promise<Buffer[]> {
   const byte = fc.nat(255).map((code) => String.fromCharCode(code))
   const piece = fc.oneof(
     byte,
     fc.constantFrom('', '\r', '\n', '\r\n', ' ', '\t', ':', ',', '0', '\0'),
   )
   const edits = fc.array(fc.tuple(fc.nat(), fc.nat(2), piece), { minLength: 1, maxLength: 3 })
-  const drawn = fc.sample(fc.tuple(fc.constantFrom(...originals), edits), {
+  const drawn = await fc.sample(fc.tuple(fc.constantFrom(...originals), edits), {
     seed: 32,
     numRuns,
-    unbiased: true,
+    plugins: [fc.unbiased()],
   })
   return drawn.map(([original, changes]) => {
     const characters = [...original]

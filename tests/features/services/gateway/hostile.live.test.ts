@@ -123,7 +123,10 @@ it('mutated requests of HTTP/1.1 and HTTP/2 reach nothing else and hold no place
     String.fromCharCode(0, 0, payload.length, type, flags, 0, 0, 0, stream) + payload
   const head = frame(1, 4, 1, '\x83\x86\x04\x09/public/a\x01\x01a')
   const http2 = `PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n${frame(4, 0, 0, '')}${head}${frame(0, 1, 1, hidden)}`
-  const inputs = [...mutations([...ambiguous, ...unusual], 600), ...mutations([http2], 200)]
+  const inputs = [
+    ...(await mutations([...ambiguous, ...unusual], 600)),
+    ...(await mutations([http2], 200)),
+  ]
   async function send() {
     for (let bytes = inputs.pop(); bytes !== undefined; bytes = inputs.pop()) {
       const socket = socketTo(url)
@@ -137,7 +140,7 @@ it('mutated requests of HTTP/1.1 and HTTP/2 reach nothing else and hold no place
 })
 
 it('mutated responses end their own request and no other', async () => {
-  const inputs = mutations(
+  const inputs = await mutations(
     [
       `HTTP/1.1 200 OK\r\nEtag: a\r\n${length}\r\n\r\n${hidden}`,
       `HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}`,

@@ -251,7 +251,7 @@ it('mutated inputs are answered, and none that fails its schema reaches the hand
     ['/shop.v1.Shop/Place', 'proto', binary],
     ['/shop.v1.Shop/Place', 'grpc', `\0\0\0\0${String.fromCharCode(binary.length)}${binary}`],
   ]) {
-    for (const bytes of mutations([original], 80)) {
+    for (const bytes of await mutations([original], 80)) {
       const response = await sendRequest(url + path, bytes, {
         headers: { 'content-type': `application/${type}` },
       })

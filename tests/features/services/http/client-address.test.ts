@@ -29,7 +29,7 @@ it.each([
   expect(parseIpAddress(text)).toBe(address)
 })
 
-it('IH-1: a port changes neither the address nor its network', () => {
+it('IH-1: a port changes neither the address nor its network', async () => {
   const port = fc.integer({ min: 1, max: 65_535 })
   const property = fc.property(fc.oneof(fc.ipV4(), fc.ipV6()), port, (address, port) => {
     const family = isIP(address) === 4 ? 'ipv4' : 'ipv6'
@@ -40,10 +40,10 @@ it('IH-1: a port changes neither the address nor its network', () => {
     expect(only.check(parsed, isIP(parsed) === 4 ? 'ipv4' : 'ipv6')).toBe(true)
     expect([parsed, networkOf(written)]).toEqual([parseIpAddress(address), networkOf(address)])
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('IH-1: what a client writes in front of the entries of the proxies changes nothing', () => {
+it('IH-1: what a client writes in front of the entries of the proxies changes nothing', async () => {
   const property = fc.property(
     noise,
     fc.ipV4(),
@@ -54,14 +54,14 @@ it('IH-1: what a client writes in front of the entries of the proxies changes no
       expect(forwardedAddress('10.0.0.1', header, 0)).toBe('10.0.0.1')
     },
   )
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })
 
-it('SC-9: every header gives a valid address in its one spelling', () => {
+it('SC-9: every header gives a valid address in its one spelling', async () => {
   const property = fc.property(noise, fc.constantFrom(1, 1, 2_000), (piece, count) => {
     const address = forwardedAddress('10.0.0.1', piece.repeat(count), 1)
     expect(isIP(address)).not.toBe(0)
     expect(parseIpAddress(address)).toBe(address)
   })
-  fc.assert(property, runs)
+  await fc.assert(property, runs)
 })

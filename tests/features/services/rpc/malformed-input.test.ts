@@ -165,7 +165,7 @@ describe('a hostile peer', () => {
         body: fc.oneof(fc.uint8Array({ maxLength: 60 }), fc.constant(request)),
       })
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(frame, { maxLength: 20 }),
           fc.uint8Array({ maxLength: 40 }),
           fc.boolean(),
@@ -239,7 +239,7 @@ describe('a hostile peer', () => {
       const { server, client, piped, observer } = await echoServer(runtime)
       const formats = fc.constantFrom(0, requestFlag.gzip, requestFlag.msgpack)
       await fc.assert(
-        fc.asyncProperty(streamFrames, formats, async (frames, flags) => {
+        fc.property(streamFrames, formats, async (frames, flags) => {
           const peer = await rawPeer(runtime)
           peer.send(frameKind.hello, 0, 0, hello)
           peer.send(frameKind.request, 0, 1, pipe('echo', flags))
@@ -262,7 +262,7 @@ describe('a hostile peer', () => {
   it('RP-6: whatever a server sends into a stream, the call ends, and any error is typed', () =>
     inVirtualTime(async (_, runtime) => {
       await fc.assert(
-        fc.asyncProperty(streamFrames, async (frames) => {
+        fc.property(streamFrames, async (frames) => {
           const listener = await runtime.network.listen(ADDRESS, (stream) => {
             const peer = rawOn(stream)
             peer.send(frameKind.hello, 0, 0, hello)

@@ -37,14 +37,14 @@ function framed(kind: number, flags: number, id: number, body: Uint8Array): Uint
 }
 
 describe('frames', () => {
-  it('RP-6: come out as they went in, however the stream cuts them', () => {
+  it('RP-6: come out as they went in, however the stream cuts them', async () => {
     const frame = fc.record({
       kind: fc.nat(255),
       flags: fc.nat(255),
       id: fc.nat(0xffff_ffff),
       body: bytes(60),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(frame),
         fc.array(fc.integer({ min: 1, max: 50 })),
@@ -158,8 +158,8 @@ describe('hello', () => {
     )
   })
 
-  it('RP-6: garbage is refused, never anything else', () => {
-    fc.assert(
+  it('RP-6: garbage is refused, never anything else', async () => {
+    await fc.assert(
       fc.property(bytes(80), (garbage) => {
         expect(() => decodeHello(garbage)).toThrow(RpcProtocolError)
       }),
@@ -168,7 +168,7 @@ describe('hello', () => {
 })
 
 describe('requests', () => {
-  it('come out as they went in', () => {
+  it('come out as they went in', async () => {
     const request = fc.record({
       route: fc.string({ minLength: 1, maxLength: 60 }),
       version: fc.nat(65_535),
@@ -179,7 +179,7 @@ describe('requests', () => {
       flags: fc.nat(63).map((bits) => bits * 2),
       payload: bytes(50),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(request, fc.integer({ min: 1, max: 1e9 }), (sent, remainingMs) => {
         const route = routeBytes(sent.route)
         const headers = encodeHeaders(sent.headers)
@@ -193,7 +193,7 @@ describe('requests', () => {
     )
   })
 
-  it('RP-6: cut or damaged anywhere they are refused or still a request, never anything else', () => {
+  it('RP-6: cut or damaged anywhere they are refused or still a request, never anything else', async () => {
     const whole = encodeRequest(
       {
         route: routeBytes('inventory/reserve'),
@@ -206,7 +206,7 @@ describe('requests', () => {
       },
       10,
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(whole.length),
         fc.nat(whole.length - 1),
@@ -235,7 +235,7 @@ describe('requests', () => {
 })
 
 describe('payloads', () => {
-  it('G-9: carry JSON and bigints without loss', () => {
+  it('G-9: carry JSON and bigints without loss', async () => {
     const value = fc.letrec((tie) => ({
       any: fc.oneof(
         { maxDepth: 3 },
@@ -248,7 +248,7 @@ describe('payloads', () => {
         fc.dictionary(fc.string({ minLength: 1, maxLength: 3 }), tie('any')),
       ),
     })).any
-    fc.assert(
+    await fc.assert(
       fc.property(value, (sent) => {
         expect(jsonCodec.decode(jsonCodec.encode(sent))).toEqual(sent)
       }),
@@ -273,8 +273,8 @@ describe('failures', () => {
     )
   })
 
-  it('RP-6: garbage is an unknown failure', () => {
-    fc.assert(
+  it('RP-6: garbage is an unknown failure', async () => {
+    await fc.assert(
       fc.property(bytes(40), (garbage) => {
         const error = decodeError(garbage)
         expect(error).toBeInstanceOf(HoldfastError)

@@ -98,8 +98,8 @@ function drive(plan: SagaPlan, script: readonly Happening[]) {
 }
 
 describe('the course of a saga', () => {
-  it('SG-2, SG-3: what took effect or may have is undone in reverse unless all is done', () => {
-    fc.assert(
+  it('SG-2, SG-3: what took effect or may have is undone in reverse unless all is done', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 4 }),
         fc.integer({ min: 0, max: 3 }),

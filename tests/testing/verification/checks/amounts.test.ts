@@ -183,7 +183,7 @@ describe('totals', () => {
     expect(checkUniqueIds([1, 2, 1]).verdict).toBe('violation')
   })
 
-  it('counter: what is linearizable passes', () => {
+  it('counter: what is linearizable passes', async () => {
     const histories = fc
       .tuple(
         fc.array(
@@ -211,7 +211,7 @@ describe('totals', () => {
       )
       .map(([adds, reads]) => [...adds, ...reads])
     let met = 0
-    fc.assert(
+    await fc.assert(
       fc.property(histories, (history) => {
         if (!linearizableByDefinition(history, counter())) return
         met += 1

@@ -177,7 +177,7 @@ describe('convergence', () => {
 })
 
 describe('negative controls', () => {
-  it('a checker that overlooks one kind disagrees with the definition', () => {
+  it('a checker that overlooks one kind disagrees with the definition', async () => {
     const blind = (history: readonly SessionStep[]) =>
       checkSession(history.filter(({ type }) => type === 'read'))
     const steps = fc.array(
@@ -189,10 +189,10 @@ describe('negative controls', () => {
       }),
       { maxLength: 4 },
     )
-    expect(() =>
+    await expect(
       compared(steps, blind, (history) =>
         history.some((a, i) => history.slice(i + 1).some((b) => b.version < a.version)),
       ),
-    ).toThrow()
+    ).rejects.toThrow('Property failed')
   })
 })

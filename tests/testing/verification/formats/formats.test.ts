@@ -64,10 +64,10 @@ describe('EDN', () => {
     expect(wrongLine(() => edn('[1]\n2'))).toBe(2)
   })
 
-  it('pieces may end anywhere', () => {
+  it('pieces may end anywhere', async () => {
     const text = '{:process 12, :value "a\\"b" , :f #tag [nil 3.5 -2]} ; end\n#{:x}'
     const whole = edn(text)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(text.length)), (splitPoints) => {
         const at = [0, ...splitPoints.sort((a, b) => a - b), text.length]
         expect(edn(...at.map((from, index) => text.slice(from, at[index + 1] ?? from)))).toEqual(
@@ -95,7 +95,7 @@ describe('EDN', () => {
     expect(wrongLine(() => edn(text))).toBe(line)
   })
 
-  it('any text is read or refused, never anything else', () => {
+  it('any text is read or refused, never anything else', async () => {
     const piece = fc.constantFrom(
       '{',
       '}',
@@ -113,7 +113,7 @@ describe('EDN', () => {
       ';',
       ',',
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
         wrongLine(() => edn(pieces.join('')))
       }),

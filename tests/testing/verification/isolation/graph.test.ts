@@ -34,8 +34,8 @@ function followers(graph: Graph, source: number): readonly number[] {
 describe('hubs', () => {
   const members = array(nat(39), { maxLength: 40 })
 
-  it('join every source with every target but itself, and nothing else', () => {
-    assert(
+  it('join every source with every target but itself, and nothing else', async () => {
+    await assert(
       property(members, members, (sources, targets) => {
         const builder = createGraphBuilder(40, plenty)
         builder.linkAll(sources, targets, rw)
@@ -50,9 +50,9 @@ describe('hubs', () => {
     )
   })
 
-  it('hold exactly the real-time order', () => {
+  it('hold exactly the real-time order', async () => {
     const interval = tuple(nat(60), nat(20), integer({ min: 0, max: 9 }))
-    assert(
+    await assert(
       property(array(interval, { maxLength: 30 }), (intervals) => {
         const history = intervals.map(([calledAt, length, fate], process): Transaction => {
           const status = fate === 0 ? 'unknown' : fate === 1 ? 'aborted' : 'committed'
@@ -80,9 +80,9 @@ describe('components, beside the closure of all paths', () => {
   const edges = array(tuple(nat(11), nat(11), nat(2)), { maxLength: 30 })
   const kindOf = [ww, wr, rw] as const
 
-  it.each([true, false])('rw next to rw allowed: %s', (rwAdjacent) => {
+  it.each([true, false])('rw next to rw allowed: %s', async (rwAdjacent) => {
     let [circles, none] = [0, 0]
-    assert(
+    await assert(
       property(edges, (list) => {
         const builder = createGraphBuilder(12, plenty)
         for (const [source, target, kind] of list) builder.link(source, target, kindOf[kind] ?? ww)

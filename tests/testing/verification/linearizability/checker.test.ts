@@ -43,12 +43,12 @@ function histories<Input, Output>(
 }
 
 /** The search and the definition agree, and both verdicts were met. */
-function agrees<State, Input, Output>(
+async function agrees<State, Input, Output>(
   model: Model<State, Input, Output>,
   call: fc.Arbitrary<Call<Input, Output>>,
-): void {
+): Promise<void> {
   const met = { ok: 0, violation: 0, unknown: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(histories(call), (history) => {
       const { verdict } = checkLinearizability(history, model)
       met[verdict] += 1
@@ -79,10 +79,10 @@ const casCalls: fc.Arbitrary<Call<CasRegisterInput, RegisterOutput>> = fc.oneof(
 describe('the search agrees with the definition', () => {
   it('cas-register', () => agrees(casRegister(), casCalls))
 
-  it('key-value, by key', () => {
+  it('key-value, by key', async () => {
     const key = one('a', 'b')
     const text = one('x', 'y')
-    agrees(
+    await agrees(
       keyValue(),
       fc.oneof(
         fc.tuple(
@@ -159,7 +159,7 @@ describe('the search agrees with the definition', () => {
   it('fenced lock whose leases run out', () => agrees(fencedLock(), lockCalls))
   it('fenced lock held until released', () => agrees(fencedLock({ expires: false }), lockCalls))
 
-  it('a model of several possible states', () => {
+  it('a model of several possible states', async () => {
     // A register that may lose any write: each leaves the new value or the old one.
     const forgetful: NondeterministicModel<number, 'read' | number, number> = {
       name: 'forgetful register',
@@ -169,7 +169,7 @@ describe('the search agrees with the definition', () => {
       equal: Object.is,
       hash: (state) => state,
     }
-    agrees(
+    await agrees(
       stateSets(forgetful),
       fc.oneof(
         fc.tuple(one(1, 2), fc.constant(undefined)),
@@ -291,8 +291,8 @@ describe('evidence', () => {
     expect(kept).toEqual(stale)
   })
 
-  it('made small: what is left is wrong, whatever the others did', () => {
-    fc.assert(
+  it('made small: what is left is wrong, whatever the others did', async () => {
+    await fc.assert(
       fc.property(histories(casCalls), (history) => {
         const kept = counterexample(history, casRegister())
         const { verdict } = checkLinearizability(history, casRegister())
@@ -313,18 +313,18 @@ describe('evidence', () => {
 })
 
 describe('negative controls', () => {
-  it('a model that calls a compare-and-set an overwrite is found out by the definition', () => {
+  it('a model that calls a compare-and-set an overwrite is found out by the definition', async () => {
     const broken = { ...casRegister(), overwrites: () => true }
-    expect(() => agrees(broken, casCalls)).toThrow()
+    await expect(agrees(broken, casCalls)).rejects.toThrow('Property failed')
   })
 
-  it('a model that calls a write a read is found out by the definition', () => {
+  it('a model that calls a write a read is found out by the definition', async () => {
     const broken = { ...casRegister(), reads: () => true }
-    expect(() => agrees(broken, casCalls)).toThrow()
+    await expect(agrees(broken, casCalls)).rejects.toThrow('Property failed')
   })
 
-  it('a model whose states are all equal is found out by the definition', () => {
+  it('a model whose states are all equal is found out by the definition', async () => {
     const broken = { ...casRegister(), equal: () => true, hash: () => 0 }
-    expect(() => agrees(broken, casCalls)).toThrow()
+    await expect(agrees(broken, casCalls)).rejects.toThrow('Property failed')
   })
 })

@@ -131,7 +131,7 @@ suite(['kubernetes', 'prometheus'], 'a Kubernetes control plane', () => {
   })
 
   test('accepts every workload and its pod, and reads them as they were meant', async () => {
-    const property = fc.asyncProperty(definitions, async (definition) => {
+    const property = fc.property(definitions, async (definition) => {
       const { name, options, podSecurity: namespace } = definition
       const objects = await server.apply(await exported(definition), { namespace, dryRun: true })
       const { metadata, spec } = objects.find((one) => one.spec?.template)
@@ -188,7 +188,7 @@ suite(['kubernetes', 'prometheus'], 'a Kubernetes control plane', () => {
       label: fc.constantFrom('app', 'no', 'App_1', `${'a.'.repeat(126)}a/${'b'.repeat(63)}`),
       port: between(1, 65_535),
     })
-    const property = fc.asyncProperty(cases, async ({ callers, label, port }) => {
+    const property = fc.property(cases, async ({ callers, label, port }) => {
       const entries = Object.entries(callers)
       const allow = Object.fromEntries(entries.map(([name, call]) => [name, { call }]))
       const yaml = renderNetworkPolicies({ allow }, { label, port })
@@ -219,7 +219,7 @@ suite(['kubernetes', 'prometheus'], 'a Kubernetes control plane', () => {
       'mail',
       'mail:outgoing',
       '<<.Series>> "😀"\\',
-      ...fc.sample(odd(100), 12),
+      ...(await fc.sample(odd(100), 12)),
     ])
     const sources = [
       ...[...names].map((name) => queue(node, name)),
