@@ -3,6 +3,8 @@
  */
 
 import type { Context, MiddlewareHandler, Next } from 'hono'
+import type { Result } from 'hono/router'
+import type { RouterRoute } from 'hono/types'
 import { isHoldfastError } from '../../core/errors/errors.ts'
 import type { ServedRequest } from '../../core/observability/tracing/conventions.ts'
 import { readBody, requestChunks } from '../../core/runtime/http/bounded-body.ts'
@@ -74,6 +76,30 @@ export function servedRequest({ req, env }: Context): ServedRequest {
     isSecure: req.url.startsWith('https:'),
     header: (name) => (parsed === undefined ? req.header(name) : parsed[name]),
   }
+}
+
+/**
+ * Call it before `next()`. Afterwards the result returns the pattern of the route that has answered.
+ *
+ * `hono/route` does not serve here: it fails on the requests of another copy of Hono, such as the one that `require`
+ * loads, and Hono 5 resets `routeIndex` to the calling middleware when `next()` returns.
+ */
+export function watchRoute(context: Context): () => string | undefined {
+  const { req } = context
+  if ('routePath' in req) return () => req.routePath as string // Hono 4
+  let current = req.routeIndex
+  let answering = current
+  Object.defineProperty(req, 'routeIndex', {
+    get: () => current,
+    set(index: number) {
+      current = index
+      if (!context.finalized) answering = index
+    },
+  })
+  // The router's matches are behind the request's only symbol, which Hono does not export.
+  const [key] = Object.getOwnPropertySymbols(Object.getPrototypeOf(req))
+  const matches: Result<[unknown, RouterRoute]> | undefined = key && Reflect.get(req, key)
+  return () => matches?.[0][answering]?.[0][1].path
 }
 
 function createHonoExchange(

@@ -3,7 +3,6 @@
  */
 
 import type { Context, MiddlewareHandler } from 'hono'
-import { routePath } from 'hono/route'
 import { httpServerSpan } from '../../core/observability/tracing/conventions.ts'
 import { requireFunction, requireNode } from '../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
@@ -22,7 +21,7 @@ import { type HealthOptions, healthStep } from '../core/health.ts'
 import { type IdempotentOptions, idempotentStep } from '../core/idempotent.ts'
 import { type LimitKey, limitedStep } from '../core/limited.ts'
 import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
-import { peerOf, replaceError, servedRequest, toMiddleware } from './exchange.ts'
+import { peerOf, replaceError, servedRequest, toMiddleware, watchRoute } from './exchange.ts'
 
 export type { ClientAddressOptions } from '../core/client-address.ts'
 export type { RequestValues } from '../core/exchange.ts'
@@ -120,7 +119,8 @@ export function traced(node: HoldfastNode): MiddlewareHandler {
   requireNode(node)
   return (context, next) =>
     httpServerSpan(node.observer, servedRequest(context), async () => {
+      const route = watchRoute(context)
       await next()
-      return { status: context.res.status, route: routePath(context) }
+      return { status: context.res.status, route: route() }
     })
 }
