@@ -125,14 +125,27 @@ function hitsSql(plan: Plan, bind: Bind): string {
   })
   const { orderBy, isAfter } = orderSql(query, bind)
   const ranks = `CROSS JOIN ${table}_rank r ON r.position = f.rowid`
-  const found = plan.terms && `SELECT count(*) FROM ${table}_fts(${bind(toMatchQuery(plan.terms))})`
-  const best = `WITH found (count) AS MATERIALIZED (${found ?? 'SELECT 0'}) SELECT * FROM (
+  const joins = optionalWords.every(isPrefix)
+    ? ranks
+    : `${ranks} CROSS JOIN ${foundSql(plan, bind)}`
+  const best = `SELECT * FROM (
     SELECT r.position, r.id, r.version, ${scoreSql(plan, bind)} AS score ${keys.join('')}
-    FROM ${matchesSql(plan, bind, ranks, sort.length > 0 || optionalWords.some(isPrefix))})
+    FROM ${matchesSql(plan, bind, joins, sort.length > 0 || optionalWords.some(isPrefix))})
     WHERE ${isAfter} ORDER BY ${orderBy} LIMIT ${bind(limit)} + 0`
   if (!wantsBodies) return best
   return `SELECT *, (SELECT body FROM ${table} WHERE position = best.position) AS body
     FROM (${best}) best ORDER BY ${orderBy}`
+}
+
+/**
+ * One row with the number of candidates. It is not a common table expression, because SQLite 3.54 refuses a reference to one
+ * after a statement's first 1,000 tables, which a long text reaches.
+ */
+function foundSql({ table, terms }: Plan, bind: Bind): string {
+  const count = terms
+    ? `count(*) AS count FROM ${table}_fts(${bind(toMatchQuery(terms))})`
+    : '0 AS count'
+  return `(SELECT ${count}) found`
 }
 
 function facetSql(plan: Plan, field: string, bind: Bind): string {
@@ -151,8 +164,8 @@ const rowCost = 20
  */
 function hasOptionalSql(table: string, word: string, bind: Bind): string {
   if (isPrefix(word)) return hasTermSql(word, bind)
-  const isRare = `SELECT coalesce((SELECT documents FROM ${table}_word WHERE word = ${bind(word)}), 0) <= ${rowCost} * count FROM found`
-  return `iif((${isRare}), +f.rowid IN (SELECT rowid FROM ${table}_fts(${bind(toMatchQuery(word))})),
+  const isRare = `coalesce((SELECT documents FROM ${table}_word WHERE word = ${bind(word)}), 0) <= ${rowCost} * found.count`
+  return `iif(${isRare}, +f.rowid IN (SELECT rowid FROM ${table}_fts(${bind(toMatchQuery(word))})),
     (SELECT ${hasTermSql(word, bind)} FROM ${table} d WHERE d.position = f.rowid))`
 }
 
