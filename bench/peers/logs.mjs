@@ -103,13 +103,11 @@ async function chunksInThread(path) {
 function inThread(path) {
   const source = `
     const { parentPort, workerData } = require('node:worker_threads')
-    import(workerData.library).then(({ DatabaseSync }) => {
-      const db = new DatabaseSync(workerData.path, { timeout: 10_000 })
-      const select = db.prepare(workerData.findSql)
-      parentPort.on('message', (trace) => db.isOpen && parentPort.postMessage(select.all(trace)))
-    })`
-  const workerData = { path, findSql, library: import.meta.resolve('@photostructure/sqlite') }
-  const worker = new Worker(source, { eval: true, workerData })
+    const { DatabaseSync } = require('node:sqlite')
+    const db = new DatabaseSync(workerData.path, { timeout: 10_000 })
+    const select = db.prepare(workerData.findSql)
+    parentPort.on('message', (trace) => db.isOpen && parentPort.postMessage(select.all(trace)))`
+  const worker = new Worker(source, { eval: true, workerData: { path, findSql } })
   async function find(trace) {
     worker.postMessage(trace)
     return (await once(worker, 'message'))[0]

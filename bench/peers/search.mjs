@@ -246,7 +246,7 @@ await bench({
     contestant('sorted postings, plain JS', process.version, postings, true),
     contestant('minisearch', version('minisearch'), minisearch),
     contestant('orama', version('@orama/orama'), orama),
-    contestant('SQLite FTS5', version('holdfast/node_modules/@photostructure/sqlite'), fts5),
+    contestant('SQLite FTS5', process.versions.sqlite, fts5),
     contestant('Postgres tsvector + GIN', version('pg'), tsvector),
     contestant('holdfast on SQLite', version('holdfast'), holdfast('SQLite', 1)),
     contestant('holdfast on SQLite in 4 shards', version('holdfast'), holdfast('SQLite', 4)),

@@ -10,7 +10,5 @@ export { checkSqliteFile } from '../../core/runtime/nodejs/sqlite/sqlite-check.t
 export {
   loadSqlite,
   type SqliteLibrary,
-  type SqliteLibraryName,
-  sqliteLibraries,
 } from '../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 export type { TaskFailed } from '../../core/runtime/nodejs/tasks.ts'

@@ -128,6 +128,11 @@ function createConnectionDriver(
   connection: SyncSqlite,
   options: MigrateOption,
 ): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> {
+  if (!('inTransaction' in connection || 'isTransaction' in connection)) {
+    throw new InvalidArgumentError(
+      'the connection has neither inTransaction nor isTransaction; expected one of better-sqlite3 or node:sqlite',
+    )
+  }
   const topics = topicSubscribers()
   const migrate = migrateOption(options)
   return {

@@ -19,9 +19,6 @@ export const engines: Section = {
   sqlHintsOff: warn(
     '{path}: other processes cannot notify this one[: {error}]; falling back to polling, which adds latency',
   ),
-  sqlSharingOff: warn(
-    '{path}: no other process may open this file[: {error}]; a newer SQLite could share it',
-  ),
   storeEmptied: error(
     '{driver} has lost data of the namespace {namespace}; settings are stored again, but lost messages, records and locks are gone',
   ),

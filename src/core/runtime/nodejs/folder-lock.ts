@@ -13,7 +13,6 @@ import { type FileHandle, lstat, open, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { type FolderLock, fileMode, folderInUseError, lockFileNames } from '../disk.ts'
-import { requireAtRunTime, searchPaths } from './package-files/location.ts'
 import { createPrivateFile } from './private-files.ts'
 
 type Attempt = FolderLock | 'in-use' | { readonly unsupported: string }
@@ -41,7 +40,7 @@ export async function lockExistingFolder(folder: string): Promise<FolderLock> {
   if (attempt === 'in-use') throw folderInUseError(folder)
   if ('release' in attempt) return attempt
   process.emitWarning(
-    `the folder ${folder} cannot be locked, so a second process on it would corrupt it (${attempt.unsupported}). Install the program flock, or use Node 22.13 or later, and a file system that has locks`,
+    `the folder ${folder} cannot be locked, so a second process on it would corrupt it (${attempt.unsupported}). Use a file system that has locks`,
     { type: 'HoldfastWarning', code: 'HOLDFAST_FOLDER_NOT_LOCKED' },
   )
   return { release: async () => {} }
@@ -125,7 +124,7 @@ async function flockAndVerify(path: string, file: FileHandle): Promise<FlockResu
 
 /** util-linux and BusyBox exit with 1 and print nothing if the file is locked. */
 function flock(file: FileHandle): Promise<boolean> {
-  const { spawn } = requireAtRunTime('node:child_process') as typeof import('node:child_process')
+  const { spawn } = process.getBuiltinModule('node:child_process')
   return new Promise((resolve, reject) => {
     const env = { PATH: `/usr/bin:/bin:${process.env.PATH ?? ''}`.replace(/:$/, '') }
     const child = spawn('flock', ['-n', '0'], { stdio: [file.fd, 'ignore', 'pipe'], env })
@@ -142,26 +141,21 @@ function flock(file: FileHandle): Promise<boolean> {
 
 /** SQLite's calls block, so they get a thread. Any version will do, because nothing is written. */
 const databaseLockProgram = `
-const { parentPort, workerData: { path, origins } } = require('node:worker_threads')
-let library
-for (const name of ['node:sqlite', '@photostructure/sqlite'])
-  for (const origin of origins)
-    try { library ??= require('node:module').createRequire(origin)(name) } catch {}
-if (!library) throw new Error('no SQLite')
-const database = new library.DatabaseSync(path)
+const { parentPort, workerData: path } = process.getBuiltinModule('node:worker_threads')
+const database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(path)
 try { database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE') }
 catch (error) { database.close(); throw error }
 parentPort.once('message', () => database.close())
 parentPort.postMessage('locked')`
 
 function lockDatabase(path: string): Promise<Attempt> {
-  const { Worker } = requireAtRunTime('node:worker_threads') as typeof import('node:worker_threads')
+  const { Worker } = process.getBuiltinModule('node:worker_threads')
   return new Promise<Attempt>((resolve, reject) => {
     createPrivateFile(path)
     const worker = new Worker(databaseLockProgram, {
       eval: true,
-      execArgv: ['--no-warnings'],
-      workerData: { path, origins: [...searchPaths(), process.execPath] },
+      execArgv: [],
+      workerData: path,
     })
     const exited = new Promise<void>((done) => worker.once('exit', () => done()))
     worker.on('error', reject).once('message', () => {

@@ -12,7 +12,6 @@ import { nodeClock, nodeTimers } from './clock.ts'
 import { nodeCryptography } from './crypto/cryptography.ts'
 import { nodeDisk } from './disk.ts'
 import { watchRedirects } from './http/client/fetch-redirects.ts'
-import type { SqliteLibraryName } from './sqlite/sqlite-library.ts'
 import { guardTurn, nodeTasks, type TaskFailed } from './tasks.ts'
 
 export interface NodeRuntimeOptions {
@@ -21,20 +20,14 @@ export interface NodeRuntimeOptions {
   /** This machine's name. Default: the host name. */
   readonly machine?: string
   /**
-   * Receives the events `taskFailed`, `sqlThreadDied` (see `SqlFile.run` for the errors of its batches), `sqlHintsOff` (other
-   * processes cannot wake this one, so it only polls) and `sqlSharingOff` (this SQLite version can lose writes on a shared
-   * file, so the process locks the file exclusively).
+   * Receives the events `taskFailed`, `sqlThreadDied` (see `SqlFile.run` for the errors of its batches) and `sqlHintsOff`
+   * (other processes cannot wake this one, so it only polls).
    */
   readonly observer?: {
     event(name: string, fields?: Readonly<Record<string, unknown>>): void
   }
   /** Handles failed background tasks. By default they cause an event or, without an observer, a process warning. */
   readonly onTaskFailed?: TaskFailed
-  /**
-   * Which SQLite to use: the first that processes can share a file with, or else the first that loads.
-   * Default `node:sqlite`, `@photostructure/sqlite`.
-   */
-  readonly sqliteLibraries?: readonly SqliteLibraryName[]
 }
 
 export interface NodeRuntime extends Runtime, AsyncDisposable {
@@ -56,7 +49,6 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
   const network = onDemand(async () => (await import('./network.ts')).nodeNetwork())
   const sql = onDemand(async () =>
     (await import('./sqlite/sql-engine.ts')).sqlEngine({
-      ...(options.sqliteLibraries ? { libraries: options.sqliteLibraries } : {}),
       notice: (event, fields) => options.observer?.event(event, fields),
     }),
   )

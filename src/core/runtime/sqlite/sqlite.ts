@@ -6,7 +6,6 @@
  * Its calls block, so use it only in a dedicated thread or in virtual time. All other code uses `SqlEngine`.
  */
 
-import { errorMessage } from '../../errors/describe-error.ts'
 import type { SqlRow, SqlValue } from '../sql.ts'
 import { returnsRows } from '../text/sql-text.ts'
 
@@ -22,10 +21,10 @@ export interface SyncDatabase {
 export interface SyncStatement {
   /**
    * Runs to the end, so that no read transaction stays open behind it. The number of parameters must
-   * be that of the statement, and each must be a `SqlValue` (not all libraries check).
+   * be that of the statement, and each must be a `SqlValue`.
    *
    * Integer columns always come back as `bigint`: nothing is lost here. Of two columns with one name the
-   * last wins. Rows are those of the library: they may have no prototype, and a blob may be a `Buffer`.
+   * last wins. Rows have no prototype.
    * @throws {SqliteFailure}
    */
   run(parameters: readonly SqlValue[]): SyncResult
@@ -89,20 +88,9 @@ export interface SyncSqlite {
   readonly isTransaction?: boolean
 }
 
-/** `undefined`: the library does not tell, and the database could not be asked. */
+/** `undefined`: the object is no connection of these libraries, and does not tell. */
 export function isInTransaction(database: SyncSqlite): boolean | undefined {
-  return database.inTransaction ?? database.isTransaction ?? refusesPragma(database)
-}
-
-/** `node:sqlite` has `isTransaction` from Node 22.16. SQLite refuses to set `synchronous` in a transaction, even to its own value. */
-function refusesPragma(database: SyncSqlite): boolean | undefined {
-  try {
-    const [setting = {}] = database.prepare('PRAGMA synchronous').all()
-    database.prepare(`PRAGMA synchronous = ${Number(Object.values(setting)[0])}`).run()
-    return false
-  } catch (error) {
-    return errorMessage(error).includes('inside a transaction') ? true : undefined
-  }
+  return database.inTransaction ?? database.isTransaction
 }
 
 export function runSync(
@@ -122,7 +110,7 @@ export function runSync(
 interface DescribedStatement {
   /** better-sqlite3 */
   readonly reader?: boolean
-  /** `node:sqlite`, from Node 22.16 */
+  /** `node:sqlite` */
   columns?(): readonly unknown[]
 }
 

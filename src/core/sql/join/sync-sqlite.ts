@@ -9,7 +9,7 @@ export function isSyncSqlite(tx: unknown): tx is SyncSqlite {
 }
 
 export function syncSqliteRunner(database: SyncSqlite): SyncRunner {
-  if (isInTransaction(database) === false) {
+  if (!isInTransaction(database)) {
     throw noTransactionError('a database in which no transaction is open')
   }
   return { dialect: 'sqlite', sync: true, run: (statement) => runSync(database, statement) }

@@ -23,7 +23,7 @@ import type {
   LogFollower,
   Recovery,
 } from '../../../core/ports/data/backup-engine.ts'
-import { hasWalResetBug, sqliteRemedy } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { refuseWalResetBug } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import type { SyncSqlite } from '../../../core/runtime/sqlite/sqlite.ts'
 import { fileError, inScratchFolder } from '../../shared/backup/file-system.ts'
 import { type CopyConnection, skipCounters } from '../../shared/backup/restored-tables.ts'
@@ -150,10 +150,7 @@ function requireBackupPath(connection: SyncSqlite): string {
       'busy_timeout is 0, so a checkpoint would fail your writes; run PRAGMA busy_timeout = 5000',
     )
   }
-  const version = queryValue('SELECT sqlite_version()')
-  if (hasWalResetBug(version)) {
-    refuse(`SQLite ${version} can lose writes beside another process; ${sqliteRemedy}`)
-  }
+  refuseWalResetBug(queryValue('SELECT sqlite_version()'))
   return String(main?.file)
 }
 

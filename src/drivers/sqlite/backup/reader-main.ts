@@ -13,11 +13,7 @@ import {
   isHoldfastError,
 } from '../../../core/errors/errors.ts'
 import { type LogPiece, pieceBytes } from '../../../core/ports/data/backup-engine.ts'
-import {
-  hasWalResetBug,
-  loadSqlite,
-  sqliteRemedy,
-} from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { fileIdentity } from '../../../core/runtime/nodejs/sqlite/sqlite-open.ts'
 import { toOpenError } from '../../../core/runtime/sqlite/sql-failure.ts'
 import type { SyncDatabase } from '../../../core/runtime/sqlite/sqlite.ts'
@@ -77,11 +73,7 @@ const calls: Partial<ReaderCalls> = {
 }
 
 function connect(): SyncDatabase {
-  const library = loadSqlite()
-  if (hasWalResetBug(library.version)) {
-    throw new ConfigurationError(`SQLite ${library.version} cannot share a file: ${sqliteRemedy}`)
-  }
-  const database = library.open(path)
+  const database = loadSqlite().open(path)
   connections.push(database)
   database.exec('PRAGMA busy_timeout = 10000')
   const mode = database.prepare('PRAGMA journal_mode').run([]).rows[0]?.journal_mode

@@ -43,11 +43,11 @@ export async function openGuardedFile(
   let isClosed = false
   let current: Promise<Pick<SqlFile, 'run' | 'close'>> | undefined
 
-  /** @returns whether the attached file has the current tables. */
+  /** @returns whether the file has the current tables. */
   function isCurrent(database: SyncDatabase): boolean {
-    const tables = queryColumn(database, 'SELECT name FROM store.sqlite_master')
+    const tables = queryColumn(database, 'SELECT name FROM sqlite_master')
     if (tables.includes('holdfast_format')) {
-      const version = Number(queryColumn(database, 'PRAGMA store.user_version'))
+      const version = Number(queryColumn(database, 'PRAGMA user_version'))
       if (version <= migrations.length) return version === migrations.length
       throw new FormatTooNewError(`"${path}" was written by a newer release; upgrade this one`)
     }
@@ -64,31 +64,24 @@ export async function openGuardedFile(
     return false
   }
 
-  /** It attaches the file, because some libraries keep a closed connection and its lock until its statements are collected. */
   async function openReadOnly(): Promise<Pick<SqlFile, 'run' | 'close'>> {
     const fileExists = await exists()
-    const database = loadSqlite().open(':memory:')
-    let isAttached = false
-    function detach(): void {
-      if (isAttached) database.exec('DETACH store')
-      isAttached = false
-    }
-    async function close(): Promise<void> {
-      detach()
-      database.close()
-    }
+    const library = loadSqlite()
+    let database: SyncDatabase | undefined
     try {
       if (fileExists) {
         checkHeader(path)
+        database = library.open(path)
         database.exec('PRAGMA busy_timeout = 2000')
-        database.prepare('ATTACH ?1 AS store').run([path])
-        isAttached = true
-        if (!isCurrent(database)) detach()
       }
-      if (!isAttached) database.exec(migrations.join(''))
+      if (database === undefined || !isCurrent(database)) {
+        database?.close()
+        database = library.open(':memory:')
+        database.exec(migrations.join(''))
+      }
       database.exec('PRAGMA query_only = ON')
     } catch (cause) {
-      await close()
+      database?.close()
       throw toOpenError(path, cause)
     }
     const batches = batchRunner(database)
@@ -98,7 +91,7 @@ export async function openGuardedFile(
         if (result.kind === 'failed') throw result.error
         return result.outcome
       },
-      close,
+      close: async () => database.close(),
     }
   }
 

@@ -22,9 +22,8 @@ const guardedGlobals: readonly (readonly [object, string, string, string])[] = [
   [globalThis.crypto, 'getRandomValues', 'crypto.getRandomValues()', 'runtime.random.bytes()'],
 ]
 
-/** Node, the test runner and the SQLite library are exempt, because they do not affect a run. */
-const allowedCallers =
-  /node:internal|node_modules\/(?:@?vitest|chai|@photostructure|node-gyp-build)\//
+/** Node and the test runner are exempt, because they do not affect a run. */
+const allowedCallers = /node:internal|node_modules\/(?:@?vitest|chai)\//
 
 /**
  * Installs the guards, and returns a function that removes them. The guarded globals return simulated values to `patched`

@@ -15,7 +15,6 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { checkSqliteFile } from '../../../core/runtime/nodejs/sqlite/sqlite-check.ts'
-import { hasWalResetBug, loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { checkHeader } from '../../../core/runtime/nodejs/sqlite/sqlite-open.ts'
 import { primaryCode } from '../../../core/runtime/sqlite/sql-failure.ts'
 import { sqliteCodes } from '../../../core/runtime/sqlite/sqlite.ts'
@@ -49,8 +48,8 @@ export async function checkFiles(
     const finding = checkFile(path, holders.get(path) ?? [], everyPage)
     findings.push(finding)
     if (finding.verdict !== 'bad' && isSafeToOpen(path, holders.has(path))) {
-      // The other checks report a missing library, and a file that this user may not open.
-      findings.push(...(await checkTablesInFile(path, holders.has(path)).catch(() => [])))
+      // The other checks report an unusable SQLite, and a file that this user may not open.
+      findings.push(...(await checkTablesInFile(path).catch(() => [])))
     }
   }
   return findings
@@ -71,7 +70,7 @@ function checkFile(path: string, holders: readonly string[], everyPage: boolean)
       holders.length === 0 ? 'no process has it open' : `open in ${holders.join(', ')}`
     const text = `"${path}": ${size}, format ${version}, ${holdersText}`
     if (everyPage) {
-      const damage = checkPages(path, holders.length > 0)
+      const damage = checkPages(path)
       if (damage !== undefined) return damage
     }
     if (version <= latestVersion) return { verdict: 'good', subject, text }
@@ -84,12 +83,8 @@ function checkFile(path: string, holders: readonly string[], everyPage: boolean)
 }
 
 /** @returns `undefined` if all pages are intact. */
-function checkPages(path: string, isShared: boolean): Finding | undefined {
+function checkPages(path: string): Finding | undefined {
   const subject = path
-  if (isShared && hasWalResetBug(loadSqlite().version)) {
-    const text = `"${path}" was not read: this SQLite must not share a file`
-    return { verdict: 'doubtful', subject, text, remedy: 'stop the processes that have it open' }
-  }
   const { size } = statSync(path)
   if (size > 2e9) process.stderr.write(`reading ${path}, ${formatSize(size)}\n`)
   let findings: readonly string[]

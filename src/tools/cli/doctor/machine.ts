@@ -8,10 +8,8 @@ import process from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
-  hasWalResetBug,
   loadSqlite,
-  type SqliteLibrary,
-  sqliteRemedy,
+  refuseWalResetBug,
 } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Finding } from './finding.ts'
 
@@ -23,26 +21,16 @@ export function checkNode(version: string): Finding {
   return { verdict: 'doubtful', subject, text, remedy }
 }
 
-export function checkSqlite(load: () => SqliteLibrary = loadSqlite): Finding {
+export function checkSqlite(): Finding {
   const subject = 'sqlite'
-  let library: SqliteLibrary
   try {
-    library = load()
+    const { version } = loadSqlite()
+    refuseWalResetBug(version)
+    return { verdict: 'good', subject, text: `SQLite ${version}` }
   } catch (error) {
-    const reason = errorMessage(error)
-    return {
-      verdict: 'bad',
-      subject,
-      text: 'without an engine nothing can be stored',
-      remedy: reason,
-    }
+    const text = 'without an engine nothing can be stored'
+    return { verdict: 'bad', subject, text, remedy: errorMessage(error) }
   }
-  const text = `SQLite ${library.version} of ${library.name}`
-  if (!hasWalResetBug(library.version)) {
-    return { verdict: 'good', subject, text: `${text}: processes can share a file` }
-  }
-  const reason = `${text} can lose writes of processes that share a file, so one process gets it alone`
-  return { verdict: 'doubtful', subject, text: reason, remedy: sqliteRemedy }
 }
 
 /** Node has already raised the soft limit as far as it can. Windows has no such limit. */

@@ -16,7 +16,7 @@ import {
 } from '../../../core/runtime/migrations/sql-schema.ts'
 import { hasTable, sqlTarget } from '../../../core/runtime/migrations/sql-target.ts'
 import { nodeRuntime } from '../../../core/runtime/nodejs/node-runtime.ts'
-import { hasWalResetBug, loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { toSqliteValue } from '../../../core/runtime/sqlite/sqlite.ts'
 import { numberPlaceholders } from '../../../core/runtime/text/sql-text.ts'
@@ -62,11 +62,7 @@ export async function checkTablesOnServer(
   return stores ? check(context.runtime, stores.database).finally(() => stores.close()) : []
 }
 
-export async function checkTablesInFile(
-  path: string,
-  isShared = false,
-): Promise<readonly Finding[]> {
-  if (isShared && hasWalResetBug(loadSqlite().version)) return []
+export async function checkTablesInFile(path: string): Promise<readonly Finding[]> {
   // A read-only connection would leave a log behind that the file's owner cannot write.
   accessSync(path, constants.W_OK)
   const file = loadSqlite().open(path)

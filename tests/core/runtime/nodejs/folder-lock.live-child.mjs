@@ -1,4 +1,4 @@
-// Locks a folder and keeps it. With `without`, it runs as in an image that lacks `flock`, or SQLite too.
+// Locks a folder and keeps it. With `without`, it runs as if `flock` did not work, or SQLite's locks too.
 import childProcess from 'node:child_process'
 import threads from 'node:worker_threads'
 import { nodeRuntime } from '../../../../dist/api/runtime/nodejs.js'
@@ -11,7 +11,7 @@ if (without.includes('flock'))
 if (without.includes('sqlite')) {
   threads.Worker = class extends threads.Worker {
     constructor(program, options) {
-      super(program, { ...options, workerData: { ...options.workerData, origins: [] } })
+      super(program, { ...options, workerData: `${folder}/missing/lock.db` })
     }
   }
 }

@@ -1,8 +1,6 @@
-/**
- * Joined transactions in the synchronous clients. Node 20 has no `node:sqlite` and cannot load better-sqlite3, so there
- * the package that stands in for `node:sqlite` is the only one.
- */
-import { createRequire } from 'node:module'
+/** Joined transactions in the synchronous clients. */
+import { DatabaseSync } from 'node:sqlite'
+import BetterSqlite from 'better-sqlite3'
 import { drizzle } from 'drizzle-orm/better-sqlite3'
 import { drizzle as drizzle1 } from 'drizzle-orm-1/better-sqlite3'
 import { Kysely, SqliteDialect } from 'kysely'
@@ -11,31 +9,19 @@ import type { SyncTransaction, Transaction } from '../../../../src/core/ports/tr
 import { isMissingTable, join } from '../../../../src/core/sql/join/join.ts'
 import { sqlTransaction } from '../../../../src/core/sql/join/sql-transaction.ts'
 import { statementRunner } from '../../../../src/core/sql/join/statement-runner.ts'
+import { sqlite } from '../../../../src/drivers/sqlite/driver.ts'
 import { fence, fenceTables } from '../../../../src/features/coordination/lock/fence.ts'
 
 interface Database extends SyncTransaction {
   exec(text: string): void
 }
-const require = createRequire(import.meta.url)
-const hasNewNode = Number(process.versions.node.split('.')[0]) >= 22
 
-function better(): Database {
-  return new (require('better-sqlite3'))(':memory:')
-}
-function withoutIsTransaction(): Database {
-  const database = new (require('node:sqlite').DatabaseSync)(':memory:')
-  return { prepare: (text) => database.prepare(text), exec: (text) => database.exec(text) }
-}
-const libraries: readonly (readonly [string, () => Database])[] = [
-  ['@photostructure/sqlite', () => new (require('node:sqlite').DatabaseSync)(':memory:')],
-  ['node:sqlite before Node 22.16', withoutIsTransaction],
-  ...(hasNewNode
-    ? ([
-        ['node:sqlite', () => new (require('node:sqlite').DatabaseSync)(':memory:')],
-        ['better-sqlite3', better],
-      ] as const)
-    : []),
-]
+const builtIn = (): Database => new DatabaseSync(':memory:')
+const better = (): Database => new BetterSqlite(':memory:')
+const libraries = [
+  ['node:sqlite', builtIn],
+  ['better-sqlite3', better],
+] as const
 
 function withTables(database: Database): Database {
   for (const table of fenceTables.sqlite) database.exec(table)
@@ -89,6 +75,13 @@ describe.each(libraries)('join in %s', (_, open) => {
     database.exec('rollback')
   })
 
+  it('a wrapper that hides whether a transaction is open is refused', () => {
+    const database = withTables(open())
+    const wrapper = { prepare: (text) => database.prepare(text), exec() {} }
+    expect(() => fence(wrapper, fenced(1n))).toThrow('no transaction is open')
+    expect(() => sqlite(wrapper)).toThrow('neither inTransaction nor isTransaction')
+  })
+
   it('whole numbers stay whole, and changes are counted', () => {
     const database = withTables(open())
     database.exec('begin')
@@ -102,7 +95,7 @@ describe.each(libraries)('join in %s', (_, open) => {
   })
 })
 
-describe.runIf(hasNewNode)('join over better-sqlite3', () => {
+describe('join over better-sqlite3', () => {
   it('in a transaction of Kysely', async () => {
     const database = withTables(better())
     const kysely = new Kysely({ dialect: new SqliteDialect({ database: database as never }) })
@@ -150,7 +143,7 @@ describe('sqlTransaction', () => {
     })
 
   it('joins an open transaction, and writes nothing outside one', async () => {
-    const database = withTables(withoutIsTransaction())
+    const database = withTables(builtIn())
     await expect(fence(hooked(database), fenced(9n))).rejects.toThrow('no transaction is open')
     database.exec('begin')
     await fence(hooked(database), fenced(7n))
@@ -181,7 +174,7 @@ describe('sqlTransaction', () => {
   })
 
   it('refuses a result of another shape, which would pass for "no rows"', async () => {
-    const database = withTables(withoutIsTransaction())
+    const database = withTables(builtIn())
     database.exec('begin')
     const bare = hooked(database, ({ rows }) => rows)
     await expect(fence(bare, fenced(7n))).rejects.toThrow('returned a list; expected { rows }')

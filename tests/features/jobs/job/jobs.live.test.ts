@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
+import BetterSqlite from 'better-sqlite3'
 import { holdfast } from 'holdfast'
 import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
@@ -215,11 +216,9 @@ describe("a second SQLite library on the node's file", () => {
     message: expect.stringContaining('two SQLite libraries'),
   }
 
-  /** Node 20 loads only one library here, so the connection reports another build. */
   function connect(path, { isSecondLibrary }) {
-    const connection = new DatabaseSync(path, { timeout: 5_000 })
-    onTestFinished(() => connection.close())
-    if (isSecondLibrary) connection.function('sqlite_source_id', () => 'another build')
+    const connection = new (isSecondLibrary ? BetterSqlite : DatabaseSync)(path, { timeout: 5_000 })
+    onTestFinished(() => void connection.close())
     return connection
   }
 

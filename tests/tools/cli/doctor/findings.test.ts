@@ -1,27 +1,21 @@
 /** What the doctor says of machines that this one is not. */
 import { expect, it } from 'vitest'
-import { ConfigurationError } from '../../../../src/core/errors/errors.ts'
-import { loadSqlite } from '../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { formatSize } from '../../../../src/tools/cli/doctor/finding.ts'
 import { assessSyncTimes } from '../../../../src/tools/cli/doctor/folder.ts'
 import { checkNode, checkSqlite } from '../../../../src/tools/cli/doctor/machine.ts'
+import { withSqliteVersion } from '../../../core/runtime/nodejs/sqlite/sqlite-version.ts'
 
 it('an old Node is doubtful', () => {
   expect(checkNode('20.20.2').verdict).toBe('doubtful')
   expect(checkNode('24.15.0').verdict).toBe('good')
 })
 
-it('an SQLite that can lose writes is named with its remedy', () => {
-  const finding = checkSqlite(() => ({ ...loadSqlite(), version: '3.45.1' }))
-  expect(finding).toMatchObject({ verdict: 'doubtful', remedy: expect.stringMatching(/use Node/) })
-  expect(finding.text).toContain('SQLite 3.45.1 of')
-})
-
-it('without any SQLite nothing can be kept', () => {
-  const none = (): never => {
-    throw new ConfigurationError('no SQLite for Node 20')
-  }
-  expect(checkSqlite(none)).toMatchObject({ verdict: 'bad', remedy: 'no SQLite for Node 20' })
+it.each([
+  ['3.45.1', 'SQLite 3.45.1 can lose writes'],
+  [undefined, 'node:sqlite is missing'],
+])('the SQLite version %s is bad: %s', (version, remedy) => {
+  using _ = withSqliteVersion(version)
+  expect(checkSqlite()).toMatchObject({ verdict: 'bad', remedy: expect.stringContaining(remedy) })
 })
 
 it('a sync that takes no time reached no disk', () => {

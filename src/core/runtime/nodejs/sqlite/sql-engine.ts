@@ -9,7 +9,6 @@ import { ClosedError, InvalidArgumentError } from '../../../errors/errors.ts'
 import { processWide } from '../../modules/process-wide.ts'
 import type { SqlEngine, SqlFile, SqlOpenOptions } from '../../sql.ts'
 import { bootId } from '../clock.ts'
-import { type SqliteLibraryName, sqliteLibraries } from './sqlite-library.ts'
 import { type StartThread, startSqliteThread } from './thread/sqlite-thread.ts'
 import {
   type EventReporter,
@@ -18,7 +17,6 @@ import {
 } from './thread/sqlite-thread-client.ts'
 
 export interface SqlEngineOptions {
-  readonly libraries?: readonly SqliteLibraryName[]
   readonly startThread?: StartThread
   readonly notice?: EventReporter
 }
@@ -86,8 +84,8 @@ async function acquireFile(path: string, options: SqlEngineOptions): Promise<Sha
       existing.handles++
       return existing
     }
-    const { libraries = sqliteLibraries, startThread = startSqliteThread, notice } = options
-    const owner = sqliteThreadClient({ path, libraries, bootId: bootId() }, startThread, notice)
+    const { startThread = startSqliteThread, notice } = options
+    const owner = sqliteThreadClient({ path, bootId: bootId() }, startThread, notice)
     const shared: SharedFile = { owner, handles: 1 }
     owners.set(path, shared)
     return shared

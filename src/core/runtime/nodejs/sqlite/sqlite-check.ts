@@ -2,7 +2,7 @@
  * An integrity check for operators. It reads every page, which takes about a second per gigabyte, so it never runs
  * automatically.
  */
-import { loadSqlite, type SqliteLibraryName } from './sqlite-library.ts'
+import { loadSqlite } from './sqlite-library.ts'
 import { checkHeader } from './sqlite-open.ts'
 
 /**
@@ -11,12 +11,9 @@ import { checkHeader } from './sqlite-open.ts'
  * @returns what is wrong, at most 100 findings; empty if all is well.
  * @throws {CorruptDataError} it is not an SQLite file at all, or was cut short.
  */
-export function checkSqliteFile(
-  path: string,
-  libraries?: readonly SqliteLibraryName[],
-): readonly string[] {
+export function checkSqliteFile(path: string): readonly string[] {
   checkHeader(path)
-  const database = loadSqlite(libraries).open(path)
+  const database = loadSqlite().open(path)
   try {
     const { rows } = database.prepare('PRAGMA quick_check(100)').run([])
     const findings = rows.map((row) => String(Object.values(row)[0]))

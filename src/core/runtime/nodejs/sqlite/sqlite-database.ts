@@ -1,8 +1,8 @@
 /**
- * The connection of `node:sqlite`, adapted to `SyncDatabase`. The package `@photostructure/sqlite` has
- * the same interface and two faults of its own: `all()` throws without a result code, and `close()`
- * keeps the file open until the last statement is collected.
+ * The connection of `node:sqlite`, adapted to `SyncDatabase`.
  */
+import type * as NodeSqlite from 'node:sqlite'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import type { SqlRow, SqlValue } from '../../sql.ts'
 import {
   SqliteFailure,
@@ -11,27 +11,19 @@ import {
   sqliteCodes,
 } from '../../sqlite/sqlite.ts'
 import { hasReturningClause, verbOf } from '../../text/sql-text.ts'
+import { createPrivateFile } from '../private-files.ts'
 
-/** The part of both libraries that is used. Declared here: the types of Node 20 do not have it. */
+/** The part of a statement that is used, with the types of Holdfast's values. */
 interface Statement {
   setReadBigInts(on: boolean): void
   all(...parameters: readonly SqlValue[]): SqlRow[]
   run(...parameters: readonly SqlValue[]): { readonly changes: number | bigint }
 }
-interface Database {
-  exec(sql: string): void
-  prepare(sql: string): Statement
-  close(): void
-}
-export interface DatabaseLibrary {
-  readonly DatabaseSync: new (path: string) => Database
-}
 
-export function syncDatabase(library: DatabaseLibrary, path: string): SyncDatabase {
-  const database = translateErrors(() => new library.DatabaseSync(path))
+export function syncDatabase(library: typeof NodeSqlite, path: string): SyncDatabase {
+  const database = connect(library, path)
   /** Prepared late, because that reads the file, and the settings of the connection come first. */
   let counts: Statement | undefined
-  let closed = false
 
   /** `changes()` keeps its value over statements that change nothing, hence the total beside it. */
   function countChanges(work: () => readonly SqlRow[]): ReturnType<SyncStatement['run']> {
@@ -43,7 +35,7 @@ export function syncDatabase(library: DatabaseLibrary, path: string): SyncDataba
   }
 
   function statement(sql: string): SyncStatement {
-    const prepared = translateErrors(() => database.prepare(sql))
+    const prepared: Statement = translateErrors(() => database.prepare(sql))
     prepared.setReadBigInts(true)
     const run = {
       read: (values) => ({ rows: prepared.all(...values), changes: 0 }),
@@ -62,11 +54,19 @@ export function syncDatabase(library: DatabaseLibrary, path: string): SyncDataba
     exec: (sql) => translateErrors(() => database.exec(sql)),
     prepare: statement,
     close() {
-      if (closed) return
-      closed = true
-      rollBack(database)
-      translateErrors(() => database.close())
+      if (database.isOpen) translateErrors(() => database.close())
     },
+  }
+}
+
+function connect(library: typeof NodeSqlite, path: string): NodeSqlite.DatabaseSync {
+  try {
+    // SQLite gives the log and the shared memory the mode of this file.
+    if (path !== ':memory:') createPrivateFile(path)
+    return new library.DatabaseSync(path)
+  } catch (cause) {
+    const message = `unable to open "${path}": ${errorMessage(cause)}`
+    throw new SqliteFailure(sqliteCodes.cannotOpen, message, { cause })
   }
 }
 
@@ -80,36 +80,19 @@ function classifyStatement(sql: string): StatementKind {
   return hasReturningClause(sql, 'sqlite') ? 'returning' : 'write'
 }
 
-/** A connection that stays open after `close()` must at least hold no lock. */
-function rollBack(database: Database): void {
-  try {
-    database.exec('ROLLBACK')
-  } catch {
-    // No transaction was open.
-  }
-}
-
 function translateErrors<Value>(work: () => Value): Value {
   try {
     return work()
   } catch (cause) {
-    const {
-      code,
-      errcode,
-      message = '',
-    } = cause as {
-      readonly code?: unknown
-      readonly errcode?: unknown
-      readonly message?: string
-    }
+    const { code, errcode } = cause as { readonly code?: unknown; readonly errcode?: number }
     if (code !== 'ERR_SQLITE_ERROR') throw cause
-    const resultCode =
-      typeof errcode === 'number' ? errcode : (codesByMessage[message] ?? sqliteCodes.error)
+    const message = errorMessage(cause)
+    const resultCode = errcode ?? codesByMessage[message] ?? sqliteCodes.error
     throw new SqliteFailure(resultCode, message, { cause })
   }
 }
 
-/** The messages of `sqlite3_errstr` for the codes that Holdfast distinguishes. */
+/** Deno's `exec` throws without a result code. These are the messages of `sqlite3_errstr` for the codes that matter here. */
 const codesByMessage: Readonly<Record<string, number>> = {
   'database is locked': sqliteCodes.busy,
   'database table is locked': sqliteCodes.locked,

@@ -17,24 +17,18 @@ import { primaryCode, toOpenError } from '../../sqlite/sql-failure.ts'
 import { type SyncDatabase, sqliteCodes } from '../../sqlite/sqlite.ts'
 import { monotonicMs } from '../clock.ts'
 import { refuseNetworkFileSystem } from './file-systems.ts'
-import { hasWalResetBug, type SqliteLibrary, sqliteRemedy } from './sqlite-library.ts'
+import type { SqliteLibrary } from './sqlite-library.ts'
 
 /** The processes that want notifications (see `notification-sockets.ts`). `version` is the format of the row. */
 const PEER_TABLE = `CREATE TABLE IF NOT EXISTS holdfast_peer (
   address TEXT PRIMARY KEY, version INTEGER NOT NULL, pid INTEGER NOT NULL, boot TEXT NOT NULL
 ) WITHOUT ROWID`
 
-/** Applied to every connection. The group commit retries on a lock, so SQLite itself never waits. */
-const settings =
-  'PRAGMA busy_timeout = 0; PRAGMA foreign_keys = ON; PRAGMA journal_size_limit = 67108864'
-
-/**
- * Configures a new connection. A SQLite with the WAL reset bug is safe only with one connection, so it keeps an exclusive lock
- * that stops any other program from opening the file.
- */
-export function configure(database: SyncDatabase, version: string): void {
-  if (hasWalResetBug(version)) database.exec('PRAGMA locking_mode = EXCLUSIVE')
-  database.exec(settings)
+/** Configures a new connection. The group commit retries on a lock, so SQLite itself never waits. */
+export function configure(database: SyncDatabase): void {
+  database.exec(
+    'PRAGMA busy_timeout = 0; PRAGMA foreign_keys = ON; PRAGMA journal_size_limit = 67108864',
+  )
 }
 
 /** @throws the errors of `SqlEngine.open`, except those of migrations. */
@@ -50,41 +44,18 @@ export async function openDatabase(
     const database = library.open(path)
     try {
       await retryWhileBusy(path, busyMs, () => {
-        configure(database, library.version)
+        configure(database)
         allowShrinking(database)
         enterWalMode(database, path)
       })
       return database
     } catch (cause) {
       database.close()
-      throw cause instanceof StoreBusyError ? (sharingError(library, path) ?? cause) : cause
+      throw cause
     }
   } catch (cause) {
     throw toOpenError(path, cause)
   }
-}
-
-/** Why this process cannot join those that have the file open, if a version of SQLite is the reason. */
-function sharingError(
-  { name, version }: SqliteLibrary,
-  path: string,
-): ConfigurationError | undefined {
-  const reason =
-    'can lose writes when processes share a file (https://sqlite.org/wal.html#walresetbug)'
-  if (hasWalResetBug(version)) {
-    return new ConfigurationError(
-      `another process has "${path}" open, and SQLite ${version} of this one (${name}, ` +
-        `Node ${process.versions.node}) ${reason}: ${sqliteRemedy}`,
-      { details: { path, sqlite: version, library: name } },
-    )
-  }
-  const holder = fileLockHolder(path)
-  if (holder === undefined) return undefined
-  return new ConfigurationError(
-    `process ${holder} keeps "${path}" to itself, as Holdfast does where its SQLite ${reason}. ` +
-      `If it is Holdfast, then for that process: ${sqliteRemedy}`,
-    { details: { path, holder } },
-  )
 }
 
 /**
@@ -246,37 +217,24 @@ function corruptFileError(path: string, reason: string): CorruptDataError {
 // process numbers, or a lock that was just freed give no name.
 
 const writeLockByte = 120
-/** A byte of the database file itself. A write lock on it excludes all readers. */
-const fileLockByte = 0x4000_0002
 
 export function writeLockHolder(path: string): number | undefined {
-  return lockHolder(`${path}-shm`, writeLockByte)
-}
-
-function fileLockHolder(path: string): number | undefined {
-  return lockHolder(path, fileLockByte)
-}
-
-function lockHolder(file: string, byte: number): number | undefined {
   if (process.platform !== 'linux') return undefined
   try {
-    const { ino } = statSync(file, { bigint: true })
-    return parseLockHolder(readFileSync('/proc/locks', 'utf8'), ino, byte)
+    const { ino } = statSync(`${path}-shm`, { bigint: true })
+    return parseLockHolder(readFileSync('/proc/locks', 'utf8'), ino)
   } catch {
     return undefined
   }
 }
 
 /** Reads lines such as `3: POSIX  ADVISORY  WRITE 4711 fe:00:131 120 120`. */
-export function parseLockHolder(
-  locks: string,
-  inode: bigint,
-  byte: number = writeLockByte,
-): number | undefined {
+export function parseLockHolder(locks: string, inode: bigint): number | undefined {
   for (const line of locks.split('\n')) {
     const [, kind, , access, pid, file, first, last] = line.trim().split(/\s+/)
     if (kind !== 'POSIX' || access !== 'WRITE' || !file?.endsWith(`:${inode}`)) continue
-    const covers = Number(first) <= byte && (last === 'EOF' || Number(last) >= byte)
+    const covers =
+      Number(first) <= writeLockByte && (last === 'EOF' || Number(last) >= writeLockByte)
     if (covers && Number(pid) > 0) return Number(pid)
   }
   return undefined

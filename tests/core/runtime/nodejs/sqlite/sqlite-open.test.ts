@@ -22,12 +22,10 @@ import {
   sqlEngine,
 } from '../../../../../src/core/runtime/nodejs/sqlite/sql-engine.ts'
 import { checkSqliteFile } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-check.ts'
-import {
-  hasWalResetBug,
-  loadSqlite,
-} from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { loadSqlite } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { parseLockHolder } from '../../../../../src/core/runtime/nodejs/sqlite/sqlite-open.ts'
 import type { SqlFile } from '../../../../../src/core/runtime/sql.ts'
+import { withSqliteVersion } from './sqlite-version.ts'
 
 const migrations = ['CREATE TABLE t (k INTEGER PRIMARY KEY, v BLOB)', 'CREATE INDEX tv ON t (v)']
 
@@ -158,14 +156,6 @@ describe('opening', () => {
     await expect(open()).rejects.toMatchObject({ code: 'configuration' })
   })
 
-  it('a Node without SQLite is told the command to run', async () => {
-    const none = sqlEngine({ libraries: [] })
-    await expect(none.open({ path, migrations })).rejects.toMatchObject({
-      code: 'configuration',
-      message: expect.stringContaining('npm install @photostructure/sqlite'),
-    })
-  })
-
   it.each(['', ':memory:', 'a\0b'])('G-9: refuses the path %j', async (wrong) => {
     path = wrong
     await expect(engine.open({ path, migrations })).rejects.toMatchObject({
@@ -199,12 +189,15 @@ describe('the version of SQLite', () => {
     ['3.51.2', '3.51.3'],
     ['3.45.9', '3.52.0'],
     ['', '4.0.0'],
-  ])('the WAL-reset bug is in %j and not in %s', (affected, fixed) => {
-    expect([hasWalResetBug(affected), hasWalResetBug(fixed)]).toEqual([true, false])
-  })
-
-  it('the one that is chosen here has the fix', () => {
-    expect(hasWalResetBug(loadSqlite().version)).toBe(false)
+  ])('%j has the WAL reset bug and opens no file, and %s does', (affected, fixed) => {
+    {
+      using _ = withSqliteVersion(affected)
+      expect(() => loadSqlite().open(path)).toThrow(`SQLite ${affected} can lose writes`)
+      expect(existsSync(path)).toBe(false)
+      loadSqlite().open(':memory:').close()
+    }
+    using _ = withSqliteVersion(fixed)
+    loadSqlite().open(path).close()
   })
 })
 

@@ -20,11 +20,9 @@ import {
 } from '../../../../errors/errors.ts'
 import type { SqlBatch, SqlOutcome } from '../../../sql.ts'
 import type { ShutdownFlags } from '../../thread-shutdown.ts'
-import type { SqliteLibraryName } from '../sqlite-library.ts'
 
 export interface WorkerSettings {
   readonly path: string
-  readonly libraries: readonly SqliteLibraryName[]
   readonly bootId: string
   readonly gate: ShutdownFlags
 }

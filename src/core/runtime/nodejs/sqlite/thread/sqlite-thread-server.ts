@@ -9,7 +9,7 @@ import { createCallGuard, guardDatabase } from '../../thread-shutdown.ts'
 import { GroupCommit } from '../group-commit.ts'
 import { notificationPeers } from '../notification-peers.ts'
 import { notificationSockets, removeStaleAddress } from '../notification-sockets.ts'
-import { hasWalResetBug, loadSqlite, sqliteRemedy } from '../sqlite-library.ts'
+import { loadSqlite } from '../sqlite-library.ts'
 import { configure, migrate, openDatabase, readVersion } from '../sqlite-open.ts'
 import { walCheckpointer } from '../wal-checkpointer.ts'
 import { encodeError, type Reply, type Request, type WorkerSettings } from './messages.ts'
@@ -24,7 +24,7 @@ const registerBusyMs = 60_000
 const deregisterBusyMs = 100
 
 export function sqliteThreadServer(
-  { path, libraries, bootId, gate: shutdownFlags }: WorkerSettings,
+  { path, bootId, gate: shutdownFlags }: WorkerSettings,
   send: (replies: readonly Reply[]) => void,
   exit: () => void,
 ): SqliteThreadServer {
@@ -95,21 +95,17 @@ export function sqliteThreadServer(
   async function start(busyMs: number): Promise<GroupCommit> {
     const pass = createCallGuard(shutdownFlags)
     // Loading and opening run native code too.
-    const loaded = pass(() => loadSqlite(libraries))
+    const loaded = pass(loadSqlite)
     const openGuarded = (name: string) => pass(() => guardDatabase(loaded.open(name), pass))
     const library = { ...loaded, open: openGuarded }
     const database = await openDatabase(library, path, busyMs)
-    if (hasWalResetBug(library.version)) {
-      const reason = `SQLite ${library.version} is safe in one process only: ${sqliteRemedy}`
-      reply({ kind: 'noted', event: 'sqlSharingOff', reason })
-    }
     queue = new GroupCommit({
       path,
       database,
       pass,
       reopen() {
         const fresh = library.open(path)
-        configure(fresh, library.version)
+        configure(fresh)
         wal.configure(fresh)
         return fresh
       },
