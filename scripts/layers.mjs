@@ -60,7 +60,6 @@ export const machineFolders = [
 export const machineFiles = [
   'src/features/coordination/lock/token-holder.ts',
   'src/features/recovery/backup/object-format.ts',
-  'src/core/runtime/lifecycle/async-context.ts',
   'src/features/services/access/key-download.ts',
   'src/testing/simulation-test.ts',
   'tests/scenarios/seed-budget.sim.ts',
@@ -79,6 +78,7 @@ export const isPure = (path) =>
 
 /** What Node computes without time, randomness or I/O. Every area may import these names. */
 export const pureNodeImports = {
+  'node:async_hooks': ['AsyncLocalStorage', 'AsyncResource'],
   'node:crypto': ['createHash', 'createHmac', 'hash', 'hkdfSync', 'timingSafeEqual'],
   'node:zlib': [
     'brotliDecompressSync',
@@ -98,7 +98,7 @@ export const packagesOf = {
   'src/core/runtime/ipv6.ts': /^ipaddr\.js$/,
   'src/core/runtime/dns/': /^dns-packet$/,
   'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
-  'src/core/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // Node 20 has no zstd, and misreads Windows-1252
+  'src/core/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // the comments at their imports
   'src/features/messaging/webhook/': /^(standardwebhooks|ipaddr\.js)$/, // docs/internals/design/messaging.md
   'src/features/services/api-endpoints/': /^@(connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/core/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md

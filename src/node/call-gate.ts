@@ -2,8 +2,8 @@
  * Decides which calls a stopping node still admits. Running user code must be able to make further calls, but new requests must
  * be refused, or a busy node would never drain.
  *
- * Only an async context tells the two apart, and before Node 24 it slows down every promise. So calls are marked only once the
- * gate is closing, and it admits every call until the unmarked ones have ended.
+ * Only an async context tells the two apart, and entering one would cost every call of a running node. So calls are marked only
+ * once the gate is closing, and it admits every call until the unmarked ones have ended.
  *
  * `shutDown` takes the gate through these phases. Each call is counted under the phase in which it began.
  *
@@ -11,9 +11,9 @@
  *   waiting   `waitForRunning`, then `waitForAwaitedWork`. The gate waits for the calls of `open`, and still admits all calls.
  *   closing   `close`. New calls are marked. Once those of the earlier phases have ended, only calls within a marked one enter.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { ClosedError } from '../core/errors/errors.ts'
 import type { Timers } from '../core/runtime/clock.ts'
-import { type AsyncContext, asyncContext } from '../core/runtime/lifecycle/async-context.ts'
 import { notifier } from '../core/runtime/notifier.ts'
 import type { CallGate } from '../core/runtime/tasks.ts'
 
@@ -26,7 +26,7 @@ export interface NodeCallGate extends CallGate {
   waitForAwaitedWork(remainingMs: () => number): Promise<void>
   /** Stops admitting new calls, and waits until none is running. */
   close(waitMs: number): Promise<void>
-  /** Leaves it to each part to refuse its calls, and drops the async context. */
+  /** Leaves it to each part to refuse its calls. */
   release(): void
 }
 
@@ -41,7 +41,7 @@ export function createCallGate(timers: Timers): NodeCallGate {
   /** The condition that ends the current wait of the shutdown. */
   let isWaitOver: (() => boolean) | undefined
   /** Set within the calls that have entered since `close`. */
-  let marked: AsyncContext<true> | undefined
+  let marked: AsyncLocalStorage<true> | undefined
   /** How many calls are waiting for a worker, as for the outcome of a saga. */
   let workerWaits = 0
   /** Such a wait has ended during the shutdown, since `waitForAwaitedWork` last looked. */
@@ -93,7 +93,7 @@ export function createCallGate(timers: Timers): NodeCallGate {
       workerWaits += 1
       return endWorkerWait
     },
-    within: (work) => (marked === undefined ? work() : marked.run(true, () => work(), true)),
+    within: (work) => (marked === undefined ? work() : marked.run(true, work)),
     waitForRunning: (waitMs) => runPhase('waiting', waitMs, () => counts.open === 0),
     async waitForAwaitedWork(remainingMs) {
       const isDone = (): boolean => running() === 0 || workerWaits + counts.open === 0
@@ -105,11 +105,10 @@ export function createCallGate(timers: Timers): NodeCallGate {
       }
     },
     async close(waitMs) {
-      marked = asyncContext()
+      marked = new AsyncLocalStorage()
       await runPhase('closing', waitMs, () => running() === 0)
     },
     release() {
-      marked?.disable()
       marked = undefined
     },
   }

@@ -18,14 +18,11 @@ let folder: string
 let node: HoldfastNode
 
 beforeEach(() => {
-  // Before Node 24, promises that were made before the first use of a storage share one context.
-  user.run('', () => {})
   folder = mkdtempSync(join(tmpdir(), 'holdfast-liveness-'))
   node = holdfast({ namespace: 'test', otherwise: sqlite(join(folder, 'test.db')), observe: [] })
 })
 afterEach(async () => {
   await node.stop({ drainMs: 0 })
-  user.disable()
   rmSync(folder, { recursive: true })
 })
 

@@ -12,6 +12,7 @@
  *
  * The `waits` of all loads, across caches, form the graph in which `#findCycle` looks for deadlocks.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import {
   CancelledError,
   InvalidArgumentError,
@@ -20,7 +21,6 @@ import {
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import { type CallEnd, FairQueue, type ShedReason } from '../../core/primitives/calls/fair-queue.ts'
 import type { Ticket } from '../../core/primitives/calls/lane.ts'
-import { asyncContext } from '../../core/runtime/lifecycle/async-context.ts'
 import {
   createDeadline,
   createDeadlines,
@@ -83,16 +83,14 @@ const shedErrors = new WeakSet<object>()
 /** Whether a load was refused because its process is overloaded, which says nothing about its key. */
 export const isShed = (error: unknown): boolean => shedErrors.has(error as object)
 
-/** On Node 20 and 22 a context costs every promise of the process, so it is on only while a load runs. */
-const current = asyncContext<Load>()
-let loadsRunning = 0
+const current = new AsyncLocalStorage<Load>()
 
 /**
  * Whether the caller is the load of a cache that follows one of these tables. Caches remove a changed row at different times, so
  * that load could otherwise store a value built from an entry that is about to be removed.
  */
 export function isLoadOfFollower(mappings: readonly Mapping[]): boolean {
-  const caller = mappings.length > 0 && loadsRunning > 0 ? current.getStore() : undefined
+  const caller = mappings.length > 0 ? current.getStore() : undefined
   if (caller === undefined || caller.isEnded) return false
   return caller.slots.mappings.some(({ source }) => mappings.some((own) => own.source === source))
 }
@@ -171,7 +169,6 @@ class Slots implements LoadSlots {
         throw refusal
       }
     }
-    loadsRunning += 1
     const deadline = createDeadline(this.#node.runtime.clock.monotonicMs() + this.#holdMs, () => {
       this.#deadlines.remove(deadline)
       this.#node.observer.event('cacheLoadAbandoned', { cache: this.#name, afterMs: this.#holdMs })
@@ -180,7 +177,7 @@ class Slots implements LoadSlots {
     this.#deadlines.add(deadline)
     let end: CallEnd = 'failed'
     try {
-      const result = await current.run(load, work, load)
+      const result = await current.run(load, work)
       end = 'answered'
       return result
     } finally {
@@ -239,8 +236,6 @@ class Slots implements LoadSlots {
 
   #end(load: Load, end: CallEnd): void {
     if (load.isEnded) return
-    loadsRunning -= 1
-    if (loadsRunning === 0) current.disable()
     if (load.waits.size > 0) this.#blocked -= 1
     // A lower limit for nested loads could deadlock them, so their ends are no evidence for one.
     this.#leave(load, load.ticket?.lane.isUrgent ? 'failed' : end)

@@ -4,7 +4,6 @@
  */
 
 interface NodeProcess {
-  readonly versions?: { readonly node?: string }
   getBuiltinModule?(name: 'node:events'): { setMaxListeners(max: number, target: object): void }
 }
 
@@ -52,37 +51,13 @@ export function isTimeout({ reason }: AbortSignal): boolean {
   }
 }
 
-type References = Set<WeakRef<object>> | undefined
-
-/** Only Node has these properties, so elsewhere there is nothing to prune. */
-function readInternal(signal: object, name: string): References {
-  const key = Object.getOwnPropertySymbols(signal).find(({ description }) => description === name)
-  return key && Reflect.get(signal, key)
-}
-
-const pruneAtSize = new WeakMap<object, number>()
-const pruneAtSizeMin = 64
-
 const sourcesKey = Symbol('sources')
 
 /**
- * `AbortSignal.any` without two defects of Node. It refers to its sources only weakly, so an `AbortSignal.timeout()` among them can be
- * collected and never abort. The result therefore keeps them.
- *
- * Before 22.12, Node also keeps a reference to every combined signal in its sources after it was collected (nodejs/node#55351).
- * They are pruned whenever their number has doubled.
+ * `AbortSignal.any`, but the result keeps its sources. Node refers to them only weakly, so an `AbortSignal.timeout()` whose own last
+ * listener has been removed could be collected, and would never abort.
  */
 export function anySignal(signals: readonly AbortSignal[]): AbortSignal {
   const sources = [...signals]
-  const combined = Object.assign(AbortSignal.any(sources), { [sourcesKey]: sources })
-  const { process } = globalThis as { readonly process?: NodeProcess }
-  if (!/^(2[01]\.|22\.(\d|1[01])\.)/.test(process?.versions?.node ?? '')) return combined
-  for (const reference of readInternal(combined, 'kSourceSignals') ?? []) {
-    const source = reference.deref() ?? {}
-    const dependents = readInternal(source, 'kDependantSignals')
-    if (!dependents || dependents.size < (pruneAtSize.get(source) ?? pruneAtSizeMin)) continue
-    for (const dependent of dependents) if (!dependent.deref()) dependents.delete(dependent)
-    pruneAtSize.set(source, Math.max(pruneAtSizeMin, 2 * dependents.size))
-  }
-  return combined
+  return Object.assign(AbortSignal.any(sources), { [sourcesKey]: sources })
 }

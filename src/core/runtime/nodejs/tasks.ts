@@ -68,8 +68,7 @@ function trackForeignPromises(turn: Turn): void {
   if (!turns.includes(turn)) return
   const foreign = new WeakSet<object>()
   turn.foreign = foreign
-  // Older versions of Deno have no promise hooks.
-  turn.stopTracking = v8.promiseHooks?.onSettled((promise) => foreign.add(promise)) as () => void
+  turn.stopTracking = v8.promiseHooks.onSettled((promise) => foreign.add(promise)) as () => void
 }
 
 /**

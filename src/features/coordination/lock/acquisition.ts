@@ -6,7 +6,6 @@
 import type { ClosedError } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { responseGraceMs } from '../../../core/primitives/lease/wait-queue.ts'
-import { isAsyncContextCheap } from '../../../core/runtime/lifecycle/async-context.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { Precedence } from './deadlock/precedence.ts'
 import { type WatchedUse, withDeadlockDetection } from './deadlock/watched-waits.ts'
@@ -68,8 +67,7 @@ export function createAcquisition(
     ttlMs: Math.max(turnstileTtlMs, capabilities.ttlMinMs),
     fair: capabilities.line !== 'none',
   }))
-  const isAffordable = isAsyncContextCheap || !node.isProduction
-  const isWatched = isReentrant || (isAffordable && !definition.isBackground)
+  const isWatched = isReentrant || !definition.isBackground
   const watched = (leases: LeaseSource, use: WatchedUse): Acquire =>
     isWatched
       ? withDeadlockDetection(node, use, new Precedence(node, leases, turnstiles))

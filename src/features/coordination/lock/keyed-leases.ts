@@ -35,7 +35,7 @@ import { type Grant, leasesOf, type Wait } from './lease-source.ts'
 import { countNames, type LeaseDefinition, tryNames } from './options.ts'
 import { Entry } from './reentrancy/entry.ts'
 import { acquireInOrder } from './several-leases.ts'
-import { closeFrame, currentFrames, runInFrame } from './task-frames.ts'
+import { currentFrames, runInFrame } from './task-frames.ts'
 import type { Permit, PermitOptions, Rights, WaitMs } from './types.ts'
 
 type Work<Held, Result> = (held: Held) => Result | Promise<Result>
@@ -255,7 +255,7 @@ export class KeyedLeases<Right extends Permit> {
     } catch (error) {
       throw escapedError(error)
     } finally {
-      if (frame !== undefined) closeFrame(frame)
+      if (frame !== undefined) frame.isOpen = false
       end?.()
       isCutOff = this.#isClosed && !permit.isHeld()
       // A failure is reported as `leaseReleaseFailed`.

@@ -72,8 +72,7 @@ export interface LockOptions {
   readonly fence?: boolean
   /**
    * Lets a call inside `run` enter a key that its task holds. Prefer `reenter()`: through a task queue such as p-queue,
-   * another request can inherit the task's context, and then enters too. Before Node 24, it slows down all promises of the
-   * process while a `run` is active.
+   * another request can inherit the task's context, and then enters too.
    * @defaultValue false
    */
   readonly reentrant?: boolean

@@ -1,9 +1,9 @@
 /**
- * Tells which calls of `run` the current task is inside of. The async context is enabled only while one of them runs.
+ * Tells which calls of `run` the current task is inside of.
  */
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { asyncContext, canEnterContext } from '../../../core/runtime/lifecycle/async-context.ts'
 import { heldLocks } from '../../../core/runtime/lifecycle/continuation.ts'
 import type { Call } from './deadlock/awaited-calls.ts'
 import type { Grant } from './lease-source.ts'
@@ -20,19 +20,18 @@ export interface Frame {
   isOpen: boolean
 }
 
-const context = asyncContext<readonly Frame[]>()
+const context = new AsyncLocalStorage<readonly Frame[]>()
 const noFrames: readonly Frame[] = []
-let running = 0
 
 const leaveFrames = <Result>(work: () => Result): Result =>
-  context.getStore() === undefined ? work() : context.run(noFrames, work, noFrames)
+  context.getStore() === undefined ? work() : context.run(noFrames, work)
 
 /** @returns the outermost first. */
 export const currentFrames = (): readonly Frame[] =>
   context.getStore()?.filter(({ isOpen }) => isOpen) ?? noFrames
 
 /**
- * Opens the frame, which the caller must close. Call it only after an `await`, because the context may last for the rest of
+ * Opens the frame, which the caller must close. Call it only after an `await`, because the context lasts for the rest of
  * the current microtask.
  */
 export function runInFrame<Result>(
@@ -42,16 +41,7 @@ export function runInFrame<Result>(
   const outer = currentFrames()
   const frames = outer.length === 0 ? [frame] : [...outer, frame]
   heldLocks.leave = leaveFrames
-  running += 1
-  // A lazy thenable, such as a query builder, starts when it is awaited. That must also happen inside.
-  if (!canEnterContext) return context.run(frames, async () => await work(), frames)
-  // It costs half as much as `run`, and covers the caller's `await`.
-  context.enterWith?.(frames)
+  // It costs half as much as `run`, and covers the caller's `await`, at which a lazy thenable such as a query builder starts.
+  context.enterWith(frames)
   return work()
-}
-
-export function closeFrame(frame: Frame): void {
-  frame.isOpen = false
-  running -= 1
-  if (running === 0 && !canEnterContext) context.disable()
 }

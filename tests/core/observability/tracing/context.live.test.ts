@@ -1,9 +1,6 @@
 /** The trace context on the real event loop, and beside OpenTelemetry's SDK. */
 
-import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
-import { stat } from 'node:fs'
-import { type AddressInfo, connect, createServer } from 'node:net'
 import { Readable } from 'node:stream'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
@@ -11,7 +8,6 @@ import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@open
 import { expect, it, onTestFinished } from 'vitest'
 import { openTelemetry, span, traceRecorder } from '../../../../src/api/observability.ts'
 import { hedge, policy } from '../../../../src/api/resilience.ts'
-import { asyncContext } from '../../../../src/core/runtime/lifecycle/async-context.ts'
 import { holdfast } from '../../../../src/node/index.ts'
 import { outline, traceId, traceparent, tracestate } from './fixture.ts'
 
@@ -34,49 +30,6 @@ it('TR-2: 10,000 interleaved requests keep their traces through timers, streams 
     ),
   )
   expect(await Promise.all(seen)).toEqual(ids)
-})
-
-it('TR-2: the context says what AsyncLocalStorage says, in every kind of callback', async () => {
-  const [context, storage] = [asyncContext<string>(), new AsyncLocalStorage<string>()]
-  const server = createServer((socket) => socket.end('hello')).listen(0, '127.0.0.1')
-  onTestFinished(() => {
-    context.disable()
-    storage.disable()
-    server.close()
-  })
-  await new Promise((resolve) => server.once('listening', resolve))
-  const seen: (string | undefined)[][] = []
-  const inspect = () => void seen.push([context.getStore(), storage.getStore()])
-  const within = <Result>(value: string, work: () => Result): Result =>
-    storage.run(value, () => context.run(value, work, value))
-  const foreign = within('foreign', () => AsyncResource.bind(inspect))
-  const sources: ((then: () => void) => unknown)[] = [
-    (then) => setTimeout(then),
-    (then) => setImmediate(then),
-    (then) => process.nextTick(then),
-    (then) => queueMicrotask(then),
-    (then) => stat('.', then),
-    (then) => Promise.resolve().then(then),
-    (then) => connect((server.address() as AddressInfo).port, '127.0.0.1').once('data', then),
-  ]
-  async function visit(name: string, depth: number): Promise<void> {
-    const visits = sources.map(async (source, index) => {
-      await new Promise<void>((resolve) => source(() => resolve(inspect())))
-      inspect()
-      foreign()
-      inspect()
-      expect(() => within('thrown', () => JSON.parse(''))).toThrow()
-      const inner = depth > 0 && within(`${name}.${index}`, () => visit(`${name}.${index}`, 0))
-      inspect()
-      await inner
-      inspect()
-    })
-    await Promise.all(visits)
-  }
-  await Promise.all(['a', 'b'].map((name) => within(name, () => visit(name, 1))))
-  inspect()
-  expect(seen.filter(([own, expected]) => own !== expected)).toEqual([])
-  expect(new Set(seen.map(([own]) => own)).size).toBe(2 + 2 * sources.length + 2)
 })
 
 it('TR-2: hedged attempts are siblings', async () => {

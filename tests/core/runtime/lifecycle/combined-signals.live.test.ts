@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, it } from 'vitest'
-import { anySignal } from '../../../../src/core/runtime/lifecycle/shared-signal.ts'
+import { anySignal, onAbort } from '../../../../src/core/runtime/lifecycle/shared-signal.ts'
 
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc')
@@ -22,9 +22,17 @@ const eachWay = it.each([
   ['through another combination', (signal) => anySignal([signal])],
 ])
 
+/** Node stops protecting a timeout from the collector when its last listener is removed. */
+function combineAfterUse(stopped, wrap) {
+  const timeout = AbortSignal.timeout(100)
+  const signal = anySignal([stopped, wrap(timeout)])
+  onAbort(timeout, () => {})()
+  return signal
+}
+
 eachWay('a timeout that is combined %s outlasts a garbage collection', async (_, wrap) => {
   const { signal: stopped } = new AbortController()
-  const signal = anySignal([stopped, wrap(AbortSignal.timeout(100))])
+  const signal = combineAfterUse(stopped, wrap)
   const later = AbortSignal.timeout(200)
   const hasPassed = once(later, 'abort')
   await setImmediate()
@@ -44,7 +52,7 @@ eachWay('a source that is combined %s keeps nothing of finished calls', async (_
     for (let call = 0; call < 1_500; call += 1) anySignal([shared, new AbortController().signal])
     await usedHeapBytes()
   }
-  // The leak is about 60 bytes for each call.
+  // A weak reference for each call would take about 60 bytes.
   expect(((await usedHeapBytes()) - before) / 30_000).toBeLessThan(25)
 
   source.abort('stopped')

@@ -150,7 +150,6 @@ describe('a run', () => {
 
   test('does not see the async context of the run before it', async ({ deploy, stop }) => {
     const tenant = new AsyncLocalStorage()
-    tenant.run('', () => {}) // Node 20 tracks promises only from the first use on
     const seen = []
     const run = () => {
       seen.push(tenant.getStore())

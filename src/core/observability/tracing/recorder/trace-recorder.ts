@@ -5,6 +5,7 @@
  * Not promised: a whole trace. Each process decides alone what it keeps, and forgets all when it ends.
  */
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { errorMessage, errorReport } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors/errors.ts'
 import {
@@ -18,7 +19,6 @@ import {
 } from '../../../options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../options/option-names.ts'
 import type { Clock } from '../../../runtime/clock.ts'
-import { type AsyncContext, asyncContext } from '../../../runtime/lifecycle/async-context.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
 import { type Observer, type Span, type SpanOptions, silentObserver } from '../../observer.ts'
@@ -73,7 +73,7 @@ export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder
   requireInteger('tracesMax', tracesMax, 1, 1_000)
   requireNumber('sampleShare', sampleShare, 0, 1)
   const buffer = traceBuffer(tracesMax, slowMs)
-  const context = asyncContext<SpanRecord>()
+  const context = new AsyncLocalStorage<SpanRecord>()
   let clock: Clock | undefined
   let run = silentObserver.span
 
@@ -90,7 +90,6 @@ export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder
       registerCommands(observer, recorder)
       signal.addEventListener('abort', () => {
         run = silentObserver.span
-        context.disable()
       })
     },
     span: (name, spanOptions, work, outer) => run(name, spanOptions, work, outer),
@@ -168,7 +167,7 @@ function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>
  */
 function createTracer(
   { clock, random }: Pick<Runtime, 'clock' | 'random'>,
-  context: AsyncContext<SpanRecord>,
+  context: AsyncLocalStorage<SpanRecord>,
   buffer: TraceBuffer,
   sampleShare: number,
 ): Observer['span'] {

@@ -2,8 +2,8 @@
  * The calls of `flow.exclusive` in one replay. An async context tells a nested call, which enters, from one in a parallel
  * branch, which waits.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { InvalidArgumentError, isRefusal } from '../../../../core/errors/errors.ts'
-import { asyncContext } from '../../../../core/runtime/lifecycle/async-context.ts'
 import type { Matcher } from '../replay/matcher.ts'
 
 export interface SectionTerms {
@@ -12,7 +12,7 @@ export interface SectionTerms {
   readonly waitMs: number | undefined
 }
 
-const context = asyncContext<Section>()
+const context = new AsyncLocalStorage<Section>()
 
 export class Section {
   readonly callKey: string
@@ -88,7 +88,7 @@ export class Sections {
       throw error
     }
     section.state = 'open'
-    return this.runIn(section, () => context.run(section, () => work(), section))
+    return this.runIn(section, () => context.run(section, work))
   }
 
   /** The section ends with the last of its functions. */
