@@ -38,7 +38,7 @@ function needsRuntime(path) {
 }
 
 const realTime = [
-  [/\bDate\.now\(|\bnew Date\(\)/, 'runtime.clock'],
+  [/\bDate\.now\(|\bnew Date\(\)|\bTemporal\.Now\.(?!timeZoneId)/, 'runtime.clock'],
   [/\bset(Timeout|Interval|Immediate)\(|AbortSignal\.timeout\(/, 'runtime.timers or sleep()'],
   [/\bMath\.random\(|\bcrypto\.(random|getRandom)/, 'runtime.random'],
   [/\bperformance\.now\(/, 'runtime.clock.monotonicMs()'],

@@ -41,7 +41,15 @@ export type AsJson<Value> = unknown extends Value
               ? { [Index in keyof Value]: AsJson<Value[Index]> }
               : { [Key in keyof Value as KeptKey<Value, Key>]: AsJson<Value[Key]> }
 
-type Kept = Date | bigint | RegExp | URL | URLSearchParams | ArrayBuffer | ArrayBufferView
+type Kept =
+  | Date
+  | bigint
+  | RegExp
+  | URL
+  | URLSearchParams
+  | ArrayBuffer
+  | ArrayBufferView
+  | { readonly [Symbol.toStringTag]: `Temporal.${string}` }
 type Data =
   | string
   | number

@@ -25,6 +25,9 @@ interface User {
 
 const json = cache(node, 'a', { freshMs, load: async (key) => ({ key, at: new Date() }) })
 expectTypeOf(await json.get('')).toEqualTypeOf<{ key: string; at: Date }>()
+expectTypeOf(
+  await cache(node, 'a', { freshMs, load: async () => ({ at: Temporal.Now.instant() }) }).get(''),
+).toEqualTypeOf<{ at: Temporal.Instant }>()
 expectTypeOf(await cache<Date>(node, 'a', { freshMs }).get('')).toEqualTypeOf<Date | undefined>()
 expectTypeOf(
   (await cache(node, 'a', { freshMs, load, codec: lossless }).get('')).at,

@@ -5,6 +5,7 @@
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { RuntimeBypassedError } from '../runtime-bypassed-error.ts'
 import { getSimulatedGlobal, isPatched, setCurrentRuntime } from './patched.ts'
+import { temporalReads } from './simulated-globals.ts'
 
 type Callable = (...parameters: unknown[]) => unknown
 
@@ -20,6 +21,10 @@ const guardedGlobals: readonly (readonly [object, string, string, string])[] = [
   [AbortSignal, 'timeout', 'AbortSignal.timeout()', 'runtime.timers.schedule()'],
   [globalThis.crypto, 'randomUUID', 'crypto.randomUUID()', 'runtime.random.id()'],
   [globalThis.crypto, 'getRandomValues', 'crypto.getRandomValues()', 'runtime.random.bytes()'],
+  // Node can be built without `Temporal`.
+  ...(globalThis.Temporal === undefined ? [] : Object.keys(temporalReads)).map(
+    (name) => [Temporal.Now, name, `Temporal.Now.${name}()`, 'runtime.clock.wallMs()'] as const,
+  ),
 ]
 
 /** Node and the test runner are exempt, because they do not affect a run. */

@@ -2,7 +2,7 @@
  * Runs programs that were not written for a `Runtime`. While their events run, the globals for time and randomness use their
  * simulated machine, so `Date.now()` can differ between processes.
  *
- * This covers `Date`, timers (global, `node:timers`, `node:timers/promises`), `performance.now`, `process.hrtime`,
+ * This covers `Date`, `Temporal.Now`, timers (global, `node:timers`, `node:timers/promises`), `performance.now`, `process.hrtime`,
  * `Math.random`, random bytes and ids of `crypto` and `node:crypto`, and `AbortSignal.timeout`. `node:net`, `node:http`,
  * `node:dgram` and `fetch` use the simulated network, `node:fs` uses the simulated disk, and each incarnation has its own
  * `require` cache (see the `simulated-*.ts` files). TLS, `node:dns`, threads and child processes are not covered.
@@ -72,6 +72,7 @@ function patchModules(): void {
   modulesPatched = true
   const targets: readonly (readonly [object, string, string])[] = [
     [crypto, 'randomUUID', 'crypto.randomUUID()'],
+    [crypto, 'randomUUIDv7', 'crypto.randomUUIDv7()'],
     [crypto, 'randomBytes', 'crypto.randomBytes()'],
     [crypto, 'randomInt', 'crypto.randomInt()'],
     [crypto, 'randomFillSync', 'crypto.randomFillSync()'],
@@ -100,7 +101,8 @@ function patchModules(): void {
     [process.hrtime, 'bigint', 'process.hrtime.bigint()'],
   ]
   for (const [owner, name, label] of targets) {
-    const real = Reflect.get(owner, name) as Callable
+    const real = Reflect.get(owner, name) as Callable | undefined
+    if (real === undefined) continue // Deno has no `randomUUIDv7`
     const routed = function (this: unknown, ...parameters: unknown[]): unknown {
       const fake = getSimulatedGlobal(label)
       return fake === undefined ? Reflect.apply(real, this, parameters) : fake(...parameters)

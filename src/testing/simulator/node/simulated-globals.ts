@@ -17,11 +17,34 @@ export function getSimulatedGlobals(runtime: Runtime): Readonly<Record<string, C
     globals = {
       ...randomGlobals(runtime),
       ...timeGlobals(runtime),
+      ...temporalGlobals(runtime),
       'fetch()': simulatedFetch as Callable,
     }
     cache.set(runtime, globals)
   }
   return globals
+}
+
+/** The methods of `Temporal.Now` that read the clock. */
+export const temporalReads: Readonly<Record<string, (now: Temporal.ZonedDateTime) => unknown>> = {
+  instant: (now) => now.toInstant(),
+  zonedDateTimeISO: (now) => now,
+  plainDateTimeISO: (now) => now.toPlainDateTime(),
+  plainDateISO: (now) => now.toPlainDate(),
+  plainTimeISO: (now) => now.toPlainTime(),
+}
+
+function temporalGlobals({ clock }: Runtime): Readonly<Record<string, Callable>> {
+  const nowIn = (zone: unknown = Temporal.Now.timeZoneId()): Temporal.ZonedDateTime =>
+    Temporal.Instant.fromEpochMilliseconds(Math.floor(clock.wallMs())).toZonedDateTimeISO(
+      zone as string,
+    )
+  return Object.fromEntries(
+    Object.entries(temporalReads).map(([name, read]) => [
+      `Temporal.Now.${name}()`,
+      (zone: unknown) => read(nowIn(zone)),
+    ]),
+  )
 }
 
 /** The commonly used part of Node's `Timeout`. */
@@ -129,7 +152,7 @@ function promiseTimeout(
   })
 }
 
-function randomGlobals({ random }: Runtime): Readonly<Record<string, Callable>> {
+function randomGlobals({ clock, random }: Runtime): Readonly<Record<string, Callable>> {
   const fill: Callable = (view) => {
     const { buffer, byteOffset, byteLength } = view as Uint8Array
     new Uint8Array(buffer, byteOffset, byteLength).set(random.bytes('crypto', byteLength))
@@ -153,7 +176,12 @@ function randomGlobals({ random }: Runtime): Readonly<Record<string, Callable>> 
     },
     'Math.random()': () => random.fraction('Math.random'),
     'crypto.getRandomValues()': fill,
-    'crypto.randomUUID()': () => uuid(random.bytes('crypto', 16)),
+    'crypto.randomUUID()': () => uuid(random.bytes('crypto', 16), 4),
+    'crypto.randomUUIDv7()'() {
+      const bytes = Buffer.from(random.bytes('crypto', 16))
+      bytes.writeUIntBE(Math.floor(clock.wallMs()), 0, 6)
+      return uuid(bytes, 7)
+    },
     'crypto.randomBytes()'(size, callback) {
       const bytes = Buffer.from(random.bytes('crypto', Number(size)))
       if (typeof callback !== 'function') return bytes
@@ -171,9 +199,9 @@ function randomGlobals({ random }: Runtime): Readonly<Record<string, Callable>> 
   }
 }
 
-/** Version 4, as RFC 9562 has it. */
-function uuid(bytes: Uint8Array): string {
-  bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40
+/** As RFC 9562 has it. */
+function uuid(bytes: Uint8Array, version: number): string {
+  bytes[6] = ((bytes[6] ?? 0) & 0x0f) | (version << 4)
   bytes[8] = ((bytes[8] ?? 0) & 0x3f) | 0x80
   const hex = Buffer.from(bytes).toString('hex')
   return [

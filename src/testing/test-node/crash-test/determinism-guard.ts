@@ -48,7 +48,7 @@ const globalSources = (): readonly Source[] => [
   [globalThis.crypto, 'crypto', ['randomUUID'], useUuid],
   [globalThis.crypto, 'crypto', ['getRandomValues'], useRandom],
   [
-    (globalThis as { Temporal?: { Now: object } }).Temporal?.Now,
+    globalThis.Temporal?.Now,
     'Temporal.Now',
     ['instant', 'zonedDateTimeISO', 'plainDateTimeISO', 'plainDateISO', 'plainTimeISO'],
     useNow,
@@ -57,7 +57,7 @@ const globalSources = (): readonly Source[] => [
 
 /** Updating their named imports is too slow for each turn, so these are replaced while any guard is open. */
 const moduleSources: readonly Source[] = [
-  [nodeCrypto, 'crypto', ['randomUUID'], useUuid],
+  [nodeCrypto, 'crypto', ['randomUUID', 'randomUUIDv7'], useUuid],
   [nodeCrypto, 'crypto', ['randomBytes', 'randomInt', 'randomFillSync', 'randomFill'], useRandom],
 ]
 

@@ -30,13 +30,13 @@ function setUp() {
   })
   const path = (name) => join(folder, name)
   /** In `source`, `path(name)` is a file of the test, and `hang()` never ends. */
-  function moduleOf(source) {
+  function moduleOf(source, extension = 'mjs') {
     const head = `import * as fs from 'node:fs'
       import { setTimeout as sleep } from 'node:timers/promises'
       const path = (name) => new URL(name, import.meta.url)
       const hang = () => sleep(3_600_000)\n`
-    writeFileSync(path('handler.mjs'), head + source)
-    return pathToFileURL(path('handler.mjs'))
+    writeFileSync(path(`handler.${extension}`), head + source)
+    return pathToFileURL(path(`handler.${extension}`))
   }
   return { node, events, threads, path, moduleOf }
 }
@@ -75,6 +75,27 @@ test('a job ends in a thread as it does in the main thread', async () => {
     const [inMain, inThread] = await Promise.all([outcome(main, name), outcome(thread, name)])
     expect.soft(inThread).toEqual(inMain)
   }
+})
+
+test('values that structured clone refuses reach a handler in TypeScript, and come back', async () => {
+  const { node, moduleOf } = setUp()
+  const postpone = job(node, 'postpone')
+  postpone.consume(
+    moduleOf(
+      `interface Input { day: Temporal.PlainDate; by: Temporal.Duration; query: URLSearchParams }
+      export default ({ day, by, query }: Input) => ({ day: day.add(by), page: query.get('page'), query })`,
+      'mts',
+    ),
+    { attemptsMax: 1 },
+  )
+  await node.start()
+  const { result } = await postpone.run({
+    day: Temporal.PlainDate.from('2030-01-31'),
+    by: Temporal.Duration.from({ days: 2 }),
+    query: new URLSearchParams('page=2'),
+  })
+  expect(result.day.equals('2030-02-02')).toBe(true)
+  expect([result.page, result.query.get('page')]).toEqual(['2', '2'])
 })
 
 test('a handler gets its tags, and progress that cannot be stored is dropped with one warning', async () => {

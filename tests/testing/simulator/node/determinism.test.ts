@@ -87,6 +87,8 @@ describe('a leak of nondeterminism', () => {
     ['Math.random', () => Math.random()],
     ['Date.now', () => Date.now()],
     ['new Date()', () => new Date()],
+    ['Temporal.Now.instant', () => Temporal.Now.instant()],
+    ['Temporal.Now.plainDateISO', () => Temporal.Now.plainDateISO('UTC')],
     ['performance.now', () => performance.now()],
     ['setTimeout', () => setTimeout(() => {}, 0)],
     ['randomUUID', () => globalThis.crypto.randomUUID()],

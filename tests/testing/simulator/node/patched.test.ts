@@ -1,5 +1,5 @@
 /** Programs that know no Runtime, each on a machine with clocks and chance of its own. */
-import { randomUUID } from 'node:crypto'
+import { randomUUID, randomUUIDv7 } from 'node:crypto'
 import { setTimeout as wait } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { patched } from '../../../../src/api/testing/simulator/node.ts'
@@ -62,6 +62,26 @@ describe('an unmodified program', () => {
     expect(first?.chance[1]).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-/)
     expect(again).toEqual(first)
     expect((await run(2))[0]?.chance).not.toEqual(first?.chance)
+  })
+
+  it('reads the clock of its machine through Temporal and in ids of version 7', async () => {
+    const ids = new Set<string>()
+    const main = patched(async () => {
+      await wait(1_500)
+      const now = Temporal.Instant.fromEpochMilliseconds(Math.floor(Date.now()))
+      const tokyo = now.toZonedDateTimeISO('Asia/Tokyo')
+      expect(`${Temporal.Now.instant()}`).toBe(`${now}`)
+      expect(`${Temporal.Now.zonedDateTimeISO('Asia/Tokyo')}`).toBe(`${tokyo}`)
+      expect(`${Temporal.Now.plainDateTimeISO('Asia/Tokyo')}`).toBe(`${tokyo.toPlainDateTime()}`)
+      expect(`${Temporal.Now.plainTimeISO('Asia/Tokyo')}`).toBe(`${tokyo.toPlainTime()}`)
+      expect(Temporal.Now.plainDateISO().year).toBe(new Date().getFullYear())
+      const id = randomUUIDv7()
+      expect(Number.parseInt(id.replace('-', '').slice(0, 12), 16)).toBe(now.epochMilliseconds)
+      expect(id).toMatch(/^.{14}7.{3}-[89ab]/)
+      ids.add(id)
+    })
+    expectClean(await simulate({ seeds: 1, twiceEvery: 1 }, (world) => world.client('main', main)))
+    expect(ids.size).toBe(1)
   })
 
   it('is dead when it is killed: its intervals tick no more', async () => {

@@ -1,5 +1,5 @@
 import { Console } from 'node:console'
-import nodeCrypto, { randomBytes, randomUUID } from 'node:crypto'
+import nodeCrypto, { randomBytes, randomUUID, randomUUIDv7 } from 'node:crypto'
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { afterEach, expect, it } from 'vitest'
@@ -38,6 +38,8 @@ it.each([
   ['Date.now()', 'flow.now()', () => Date.now()],
   ['new Date()', 'new Date(flow.now())', () => new Date()],
   ['Date()', 'new Date(flow.now())', () => Date()],
+  ['Temporal.Now.instant()', 'flow.now()', () => Temporal.Now.instant()],
+  ['crypto.randomUUIDv7()', 'flow.uuid()', () => randomUUIDv7()],
   ['Math.random()', 'flow.random()', () => Math.random()],
   ['performance.now()', 'flow.now()', () => performance.now()],
   ['process.hrtime()', 'flow.now()', () => process.hrtime()],

@@ -1,6 +1,6 @@
 /**
  * Values and errors on their way between a handler's thread and the main thread. Structured clone alone turns a `Buffer` into a
- * `Uint8Array`, refuses a `URL`, and drops the name, code and fields of an error.
+ * `Uint8Array`, refuses URLs and the values of `Temporal`, and drops the name, code and fields of an error.
  */
 import { boundedDetails } from '../../../errors/bounded-details.ts'
 import {
@@ -18,11 +18,11 @@ import {
   type Outcome,
 } from '../../../errors/errors.ts'
 import { withoutInstances } from '../../../values/instances.ts'
-import { isPlainObject } from '../../../values/json/kinds.ts'
+import { isPlainObject, kinds } from '../../../values/json/kinds.ts'
 
 type Placeholder =
   | { readonly type: 'Buffer'; readonly bytes: Uint8Array }
-  | { readonly type: 'URL'; readonly href: string }
+  | { readonly type: 'text'; readonly kind: string; readonly text: string }
   | { readonly type: 'function' | 'symbol' | 'promise' }
 
 export interface PackedValue {
@@ -59,7 +59,10 @@ export function unpackValue({ value, specials }: PackedValue): unknown {
     const special = member as Placeholder
     if (!specials.has(special)) return undefined
     if (special.type === 'Buffer') return Buffer.from(special.bytes.buffer)
-    if (special.type === 'URL') return new URL(special.href)
+    if (special.type === 'text') {
+      const { fromJson, fromContent } = kinds.get(special.kind) ?? {}
+      return (fromJson ?? fromContent)?.(special.text as never)
+    }
     if (special.type === 'symbol') return Symbol()
     if (special.type === 'promise') return Promise.resolve()
     return () => {
@@ -70,7 +73,7 @@ export function unpackValue({ value, specials }: PackedValue): unknown {
 
 /** @returns the type of the first member that cannot be stored. */
 export const unstorableTypeOf = ({ specials }: PackedValue): string | undefined =>
-  [...specials].find(({ type }) => type !== 'Buffer' && type !== 'URL')?.type
+  [...specials].find(({ type }) => type !== 'Buffer' && type !== 'text')?.type
 
 const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1)
 
@@ -78,9 +81,11 @@ function toPlaceholder(value: unknown): Placeholder | undefined {
   if (typeof value === 'function') return { type: 'function' }
   if (typeof value === 'symbol') return { type: 'symbol' }
   if (Buffer.isBuffer(value)) return { type: 'Buffer', bytes: new Uint8Array(value) }
-  if (value instanceof URL) return { type: 'URL', href: value.href }
+  const kind = tagOf(value)
+  if (/^(URL|Temporal\.)/.test(kind) && kinds.has(kind))
+    return { type: 'text', kind, text: `${value}` }
   if (value instanceof Promise) return { type: 'promise' }
-  if (ArrayBuffer.isView(value) || clonedTags.has(tagOf(value))) return undefined
+  if (ArrayBuffer.isView(value) || clonedTags.has(kind)) return undefined
   try {
     structuredClone(value)
     return undefined
