@@ -1,34 +1,12 @@
 /**
  * Writes docs/reference/events.md from the event catalogue; with `--check` it only says whether the page is up to date.
  */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
-import { pathToFileURL } from 'node:url'
 import ts from 'typescript'
+import { eventSections } from '../../src/core/observability/event-catalogue.ts'
 import { root } from '../sources.mjs'
-
-/** Node 20 reads no TypeScript. The catalogue imports only its own parts, so it can be taken without a build. */
-async function catalogue() {
-  const sources = join(root, 'src/core/observability')
-  const parts = readdirSync(join(sources, 'events')).map((name) => `events/${name}`)
-  const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2023 }
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-events-'))
-  try {
-    mkdirSync(join(folder, 'events'))
-    for (const name of ['event-catalogue.ts', ...parts]) {
-      const source = readFileSync(join(sources, name), 'utf8').replaceAll(".ts'", ".ts.mjs'")
-      writeFileSync(
-        join(folder, `${name}.mjs`),
-        ts.transpileModule(source, { compilerOptions }).outputText,
-      )
-    }
-    return await import(pathToFileURL(join(folder, 'event-catalogue.ts.mjs')).href)
-  } finally {
-    rmSync(folder, { recursive: true })
-  }
-}
 
 /** A list item with the fields of each member of the interface `Events`. */
 function listenerEvents() {
@@ -51,7 +29,6 @@ const plain = (sentence) => sentence.replace(/[[\]]/g, '').replace(/\{(\w+)(?:\|
 const levels = ({ level, except }) =>
   except === undefined ? level : `${level}; ${except.level} if *${except.field}* is ${except.value}`
 
-const { eventSections } = await catalogue()
 const sections = Object.entries(eventSections).map(([title, events]) => {
   const rows = Object.entries(events).map(
     ([name, event]) => `- \`${name}\` (${levels(event)}): ${plain(event.sentence)}`,

@@ -19,7 +19,7 @@ const current = entries.map(({ subpath, file }) => ({
 const program = programOf(current.map(({ file }) => join(root, file)))
 const modules = readApi(program, root, current)
 const homes = homesOf(modules)
-const { sections, problems } = await readMetrics(program)
+const { sections, problems } = readMetrics(program)
 const metrics = Object.values(sections).flat()
 const pages = new Map(referencePages(modules, homes, sections))
 

@@ -3,6 +3,7 @@
  */
 import { relative } from 'node:path'
 import ts from 'typescript'
+import { gaugeSections } from '../../../src/core/observability/metrics/gauge-catalogue.ts'
 import { read, root } from '../../sources.mjs'
 import { hiddenLabels, metricSections } from './metric-descriptions.mjs'
 
@@ -72,15 +73,7 @@ export function recordedMetrics(program, folder) {
   return { recorded, problems }
 }
 
-/** Node 20 reads no TypeScript. This serves a module that imports only types. */
-function load(path) {
-  const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2023 }
-  const { outputText } = ts.transpileModule(read(path), { compilerOptions })
-  return import(`data:text/javascript,${encodeURIComponent(outputText)}`)
-}
-
-async function scrapedSections() {
-  const { gaugeSections } = await load('src/core/observability/metrics/gauge-catalogue.ts')
+function scrapedSections() {
   const gauges = Object.values(gaugeSections).flatMap(({ label = [], aggregator, gauges }) =>
     gauges.map(({ name, help, of }) => {
       const states = Array.isArray(of)
@@ -123,7 +116,7 @@ export const prometheusName = (name, type) =>
   snakeCase(name.replace(/Ms$/, 'Seconds')) + (type === 'counter' ? '_total' : '')
 
 /** @returns `sections`, which has a list of `{ name, codeName, type, labels, text }` for each title, and `problems`. */
-export async function readMetrics(program) {
+export function readMetrics(program) {
   const { recorded, problems } = recordedMetrics(program, root)
   // The registry counts this one without going through an observer.
   recorded.set('metricValuesDropped', { type: 'counter', labels: [] })
@@ -142,7 +135,7 @@ export async function readMetrics(program) {
   }
   for (const [name, { path }] of recorded)
     problems.push(`${path}: describe the metric ${name} in ${catalogue}`)
-  for (const [title, metrics] of Object.entries(await scrapedSections())) {
+  for (const [title, metrics] of Object.entries(scrapedSections())) {
     sections[title] = [...(sections[title] ?? []), ...metrics]
   }
   return { sections, problems }

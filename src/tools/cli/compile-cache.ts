@@ -1,15 +1,15 @@
 /**
- * Node's cache of compiled modules, which makes a restart cheaper. It needs Node 22.10; `NODE_DISABLE_COMPILE_CACHE=1` turns it off.
+ * Node's cache of compiled modules, which makes a restart cheaper. `NODE_DISABLE_COMPILE_CACHE=1` turns it off, and Deno has none.
  */
-import * as nodeModule from 'node:module'
+import nodeModule from 'node:module'
 
 /** The variable that turns the cache on in a child before it loads its first module. */
 export function compileCacheEnvironment(): Readonly<Record<string, string>> {
-  const directory: string | undefined = Reflect.get(nodeModule, 'enableCompileCache')?.().directory
+  const directory = nodeModule.enableCompileCache?.().directory
   return directory === undefined ? {} : { NODE_COMPILE_CACHE: directory }
 }
 
 /** Node writes the cache when a process exits, which a killed one never does. */
 export function flushCompileCache(): void {
-  Reflect.get(nodeModule, 'flushCompileCache')?.()
+  nodeModule.flushCompileCache?.()
 }

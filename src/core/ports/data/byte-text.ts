@@ -2,7 +2,6 @@
  * Bytes as text. Stores keep the body, key and headers of a message as text, and brokers keep bytes. Valid UTF-8 is stored
  * as it is, and anything else in Base64 behind a prefix, so every engine can hold any message.
  */
-import { fromBase64, toBase64 } from '../../runtime/bytes.ts'
 
 const prefix = 'holdfast-base64:'
 
@@ -23,7 +22,7 @@ export function textOfBytes(bytes: Uint8Array): string {
 
 /** Encodes bytes in the prefixed Base64 form, even if they are valid text. */
 export function base64TextOf(bytes: Uint8Array): string {
-  return prefix + toBase64(bytes)
+  return prefix + bytes.toBase64()
 }
 
 /** The bytes that `textOfBytes` was given. Any other text gives its UTF-8. */
@@ -42,7 +41,7 @@ function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
 
 function tryDecodeBase64(text: string): Uint8Array | undefined {
   try {
-    return fromBase64(text)
+    return Uint8Array.fromBase64(text)
   } catch {
     return undefined // text that only begins with the prefix
   }

@@ -137,10 +137,7 @@ export function trackWrites(node: HoldfastNode, subject: string): PendingWrites 
     const busyIds = [...lastGroups.keys()].filter(has)
     const writes = [undefined, ...busyIds].map((id) => joinGroup(id))
     const waits = [...writes.map(({ ready }) => ready), ...[...paged].map(({ ended }) => ended)]
-    let notify = (): void => {}
-    const ended = new Promise<void>((resolve) => {
-      notify = resolve
-    })
+    const { promise: ended, resolve: notify } = Promise.withResolvers<void>()
     const write = { has, kind, ended }
     paged.add(write)
     return {

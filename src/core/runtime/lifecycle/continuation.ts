@@ -8,10 +8,7 @@ import type { Timers } from '../clock.ts'
 export type Continuation = (work: () => void) => void
 
 export function captureContinuation(): Continuation {
-  let resume: Continuation = () => {}
-  const resumed = new Promise<() => void>((resolve) => {
-    resume = resolve
-  })
+  const { promise: resumed, resolve: resume } = Promise.withResolvers<() => void>()
   void resumed.then((work) => work())
   return resume
 }

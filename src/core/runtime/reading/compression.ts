@@ -144,6 +144,7 @@ function gunzip(
   return disk.gunzip({ readAt }, { isWhole })
 }
 
+/** Not `node:zlib`, which loses data silently: on Deno every frame but the first, and on Bun all that follows a damaged frame header. */
 async function* unzstd(
   chunks: AsyncGenerator<Uint8Array>,
   { isWhole = true }: DecompressOptions,

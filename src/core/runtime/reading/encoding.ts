@@ -24,7 +24,10 @@ export const utf8: Encoding = {
   createDecoder: ({ fatal }) => new TextDecoder('utf-8', { fatal, ignoreBOM: true }),
 }
 
-/** Node's own decoder is wrong for some of the other encodings: on Node 20, Windows-1252 loses its euro sign. */
+/**
+ * Node's own decoder departs from the standard: it misreads the 8,822 additional syllables of Korean Windows (`euc-kr`) and the Hong
+ * Kong characters of `big5`, and it differs on invalid bytes in `shift_jis` and `euc-jp`.
+ */
 const otherEncodings = lazyModule(() => import('@exodus/bytes/encoding.js'))
 
 /** @param head the first bytes of the file. @param named from `resolveEncoding`. */

@@ -4,8 +4,7 @@
 import type { Disk } from '../disk.ts'
 
 export function globExpression(pattern: string): RegExp {
-  const literal = pattern.replace(/[.+?^${}()|[\]\\]/g, '\\$&')
-  return new RegExp(`^${literal.replace(/\*+/g, '[^/]*')}$`)
+  return new RegExp(`^${pattern.split(/\*+/).map(RegExp.escape).join('[^/]*')}$`)
 }
 
 /**

@@ -9,9 +9,10 @@
 export function textMatcher(wanted: string): (text: string) => boolean {
   const literal = wanted
     .replace(/^\*|\*$/g, '')
-    .replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
     // JSON is pasted with or without this space.
-    .replace(/": ?/g, '": ?')
+    .split(/": ?/)
+    .map(RegExp.escape)
+    .join('": ?')
   const before = /^\d+(?![a-z\d])/i.test(wanted) ? '(?<!\\d)' : ''
   const after = /(?<![a-z\d])[a-z]*\d+$/i.test(wanted) ? '(?!\\d)' : ''
   const pattern = new RegExp(before + literal + after, 'i')

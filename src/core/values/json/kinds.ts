@@ -1,7 +1,6 @@
 /**
  * The kinds of values that are kept although JSON does not have them. Their names are a stored format.
  */
-import { fromBase64, toBase64 } from '../../runtime/bytes.ts'
 
 export interface Kind {
   /** Whether `json`, which is what `JSON.stringify` writes, is enough for `fromJson`. */
@@ -41,7 +40,7 @@ function toBigint(json: string | { readonly $bigint: string }): bigint {
   throw new TypeError('an annotation expects the digits of an integer')
 }
 
-const bytesOf = (base64: unknown): ArrayBuffer => Uint8Array.from(fromBase64(text(base64))).buffer
+const bytesOf = (base64: unknown): ArrayBuffer => Uint8Array.fromBase64(text(base64)).buffer
 
 const typedArrayNames = [
   'Int8Array',
@@ -146,13 +145,13 @@ export const kinds: ReadonlyMap<string, Kind> = new Map<string, Kind>([
   ],
   [
     'ArrayBuffer',
-    { toContent: (buffer: ArrayBuffer) => toBase64(new Uint8Array(buffer)), fromContent: bytesOf },
+    { toContent: (buffer: ArrayBuffer) => new Uint8Array(buffer).toBase64(), fromContent: bytesOf },
   ],
   [
     'DataView',
     {
       toContent: ({ buffer, byteOffset, byteLength }: DataView) =>
-        toBase64(new Uint8Array(buffer, byteOffset, byteLength)),
+        new Uint8Array(buffer, byteOffset, byteLength).toBase64(),
       fromContent: (base64: string) => new DataView(bytesOf(base64)),
     },
   ],

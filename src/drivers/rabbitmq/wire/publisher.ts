@@ -145,10 +145,7 @@ export class Publisher {
   }
 
   async #waitOutAlarm(): Promise<void> {
-    let wake = (): void => {}
-    const ended = new Promise<void>((resolve) => {
-      wake = resolve
-    })
+    const { promise: ended, resolve: wake } = Promise.withResolvers<void>()
     this.#waiting.add(wake)
     await settledWithin(this.#runtime.timers, alarmWaitMs, ended)
     this.#waiting.delete(wake)

@@ -86,10 +86,7 @@ export class Subscriber {
   #getLink(): Link {
     if (this.#link !== undefined) return this.#link
     this.#retryTimer?.cancel()
-    let connected = (): void => {}
-    const whenReady = new Promise<void>((resolve) => {
-      connected = resolve
-    })
+    const { promise: whenReady, resolve: connected } = Promise.withResolvers<void>()
     const newLink: Link = openLink(this.#nextClient(), this.#options, {
       onReady: () => {
         connected()

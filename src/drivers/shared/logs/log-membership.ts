@@ -154,10 +154,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
   const leaving = new AbortController()
   const changed = notifier(timers)
   const stopListening = notifications.members.add(group, changed.notify)
-  let resolveJoined = (): void => {}
-  const joined = new Promise<void>((resolve) => {
-    resolveJoined = resolve
-  })
+  const { promise: joined, resolve: resolveJoined } = Promise.withResolvers<void>()
 
   function untilHeartbeatMs(): number {
     const everyMs = Math.min(ttlMs / 4, heartbeatEveryMsMax)

@@ -235,10 +235,7 @@ export class ZookeeperSession {
     const { credentials, sessionMs, isBackground } = this.settings
     const timeoutMs = this.silentMsMax()
     const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
-    let closed = (_: Error | undefined): void => {}
-    const whenClosed = new Promise<Error | undefined>((resolve) => {
-      closed = resolve
-    })
+    const { promise: whenClosed, resolve: closed } = Promise.withResolvers<Error | undefined>()
     const message = (bytes: Buffer): void => this.receive(bytes)
     const connection = await openConnection(
       timers,

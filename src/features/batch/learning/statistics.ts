@@ -4,7 +4,6 @@
  */
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { fromBase64, toBase64 } from '../../../core/runtime/bytes.ts'
 import { halfSipHash } from '../../services/hashing/half-sip-hash.ts'
 import { at, type Vector } from './vector.ts'
 
@@ -69,10 +68,10 @@ function writeScratch(point: Vector): number {
 }
 
 const encodePoint = (point: Vector): string =>
-  toBase64(scratchBytes.subarray(0, writeScratch(point)))
+  scratchBytes.subarray(0, writeScratch(point)).toBase64()
 
 function decodePoint(text: string): Vector {
-  const bytes = fromBase64(text)
+  const bytes = Uint8Array.fromBase64(text)
   scratchBytes.set(bytes)
   return Array.from({ length: bytes.length / 8 }, (_, index) => scratch.getFloat64(8 * index))
 }

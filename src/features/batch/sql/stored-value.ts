@@ -4,7 +4,6 @@
  */
 
 import { CorruptDataError } from '../../../core/errors/errors.ts'
-import { fromBase64, toBase64 } from '../../../core/runtime/bytes.ts'
 import type { SqlValue } from './sql-engine.ts'
 import { classOf } from './statement.ts'
 
@@ -20,7 +19,7 @@ export function encodeValue(value: SqlValue): unknown {
     case 'Date':
       return ['date', (value as Date).getTime()]
     case 'Uint8Array':
-      return ['bytes', toBase64(value as Uint8Array)]
+      return ['bytes', (value as Uint8Array).toBase64()]
     case 'Map':
       return ['map', [...(value as Map<SqlValue, SqlValue>)].map((pair) => pair.map(encodeValue))]
   }
@@ -47,7 +46,7 @@ export function decodeValue(stored: unknown): SqlValue {
     case 'date':
       return new Date(content)
     case 'bytes':
-      return fromBase64(content)
+      return Uint8Array.fromBase64(content)
     case 'map':
       return new Map(content.map((pair: unknown[]) => pair.map(decodeValue)))
   }

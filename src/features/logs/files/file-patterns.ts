@@ -53,7 +53,6 @@ const datedSuffix = /^(?:[.-]\d[\d.T_-]*)?(?:\.gz)?$/
 /** `*`, `?`, `[a-z]` and `{one,other}`. */
 const wildcards = /\*+|\?|\[[!^]?(?:\w-\w|[\w.])+\]|\{[^{}/,]*(?:,[^{}/,]*)+\}/g
 
-const escaped = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 const folderOf = (path: string): string => path.slice(0, path.lastIndexOf('/') + 1)
 
 /**
@@ -65,18 +64,18 @@ function wildcardSource(wildcard: string): string {
   if (wildcard === '?') return '[^/]'
   const inner = wildcard.slice(1, -1)
   if (wildcard[0] === '{')
-    return `(?:${[...inner.split(',').map(patternSource), escaped(wildcard)].join('|')})`
+    return `(?:${[...inner.split(',').map(patternSource), RegExp.escape(wildcard)].join('|')})`
   const members = inner
     .replace(/^[!^]/, '^/')
     .replace(/(\w)-(\w)/g, (range, first, last) => (first <= last ? range : ''))
-  return `(?:[${members}]|${escaped(wildcard)})`
+  return `(?:[${members}]|${RegExp.escape(wildcard)})`
 }
 
 function patternSource(pattern: string): string {
   const found = pattern.match(wildcards) ?? []
   const parts = pattern.split(wildcards)
   return parts
-    .map((part, at) => escaped(part) + (found[at] ? wildcardSource(found[at]) : ''))
+    .map((part, at) => RegExp.escape(part) + (found[at] ? wildcardSource(found[at]) : ''))
     .join('')
 }
 

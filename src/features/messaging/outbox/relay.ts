@@ -128,7 +128,7 @@ export class Relay {
     const found = rawRows.map(parseRow).sort((one, other) => Number(one.seq) - Number(other.seq))
     const rows = found.filter(({ target }) => !skipped.includes(target))
 
-    const lanes = groupBy(rows, ({ target }) => laneOf(target))
+    const lanes = Map.groupBy(rows, ({ target }) => laneOf(target))
     let graceMs = 0
     for (const [lane, own] of lanes)
       graceMs = Math.max(graceMs, this.#startBatch(lane, own, { isHeld, offsetMs, epoch }))
@@ -328,18 +328,7 @@ export class Relay {
 
 /** Groups the rows that must be sent sequentially: those with the same target and key. A row without a key is its own group. */
 function groupByKey(rows: readonly KeyedRow[]): ReadonlyMap<string, readonly KeyedRow[]> {
-  return groupBy(rows, ({ seq, target, key }) =>
+  return Map.groupBy(rows, ({ seq, target, key }) =>
     key === undefined ? `#${seq}` : JSON.stringify([laneOf(target), key]),
   )
-}
-
-function groupBy<Row>(rows: readonly Row[], keyOf: (row: Row) => string): Map<string, Row[]> {
-  const groups = new Map<string, Row[]>()
-  for (const row of rows) {
-    const key = keyOf(row)
-    const existing = groups.get(key)
-    if (existing === undefined) groups.set(key, [row])
-    else existing.push(row)
-  }
-  return groups
 }

@@ -6,7 +6,6 @@
  */
 import type { Position } from '../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { fromBase64, toBase64 } from '../../../core/runtime/bytes.ts'
 
 /** A stored format. */
 export interface SnapshotHead {
@@ -52,11 +51,11 @@ export class IdSnapshots {
   /** @returns `undefined` if it has expired. */
   async readPart(layer: SnapshotLayer, part: number): Promise<Uint8Array | undefined> {
     const record = await this.#get(this.#partKey(layer, part))
-    return record && fromBase64(JSON.parse(record.value) as string)
+    return record && Uint8Array.fromBase64(JSON.parse(record.value) as string)
   }
 
   writePart(layer: SnapshotLayer, part: number, ids: Uint8Array): Promise<void> {
-    return this.#put(this.#partKey(layer, part), toBase64(ids), 'absent')
+    return this.#put(this.#partKey(layer, part), ids.toBase64(), 'absent')
   }
 
   /** Call it after all parts. */

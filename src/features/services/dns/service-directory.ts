@@ -17,6 +17,8 @@ export interface ServiceDirectory {
 
 const holdMs = 30_000
 
+const serviceOf = (key: string): string => key.slice(servicesPrefix.length).split('/')[0] ?? ''
+
 export function serviceDirectory(): ServiceDirectory {
   const catalogs = new Map<string, Catalog>()
 
@@ -28,8 +30,8 @@ export function serviceDirectory(): ServiceDirectory {
   return {
     apply(update, nowMs) {
       const isSnapshot = update.kind === 'snapshot'
-      const put = groupByService(isSnapshot ? update.entries : update.put, ({ key }) => key)
-      const gone = groupByService(isSnapshot ? [] : update.gone, (key) => key)
+      const put = Map.groupBy(isSnapshot ? update.entries : update.put, ({ key }) => serviceOf(key))
+      const gone = Map.groupBy(isSnapshot ? [] : update.gone, serviceOf)
       const names = new Set([...put.keys(), ...gone.keys(), ...(isSnapshot ? catalogs.keys() : [])])
       for (const service of names) {
         const entries: readonly RegistryEntry[] = put.get(service) ?? []
@@ -54,18 +56,4 @@ export function serviceDirectory(): ServiceDirectory {
         activeEndpoints(service, nowMs).map(({ address }) => address),
       ),
   }
-}
-
-function groupByService<Item>(
-  items: readonly Item[],
-  keyOf: (item: Item) => string,
-): ReadonlyMap<string, Item[]> {
-  const groups = new Map<string, Item[]>()
-  for (const item of items) {
-    const [service = ''] = keyOf(item).slice(servicesPrefix.length).split('/')
-    const group = groups.get(service)
-    if (group === undefined) groups.set(service, [item])
-    else group.push(item)
-  }
-  return groups
 }

@@ -183,10 +183,9 @@ function multipart(form: FormData, boundary: string): readonly [Blob, string] {
     const head = `--${boundary}\r\nContent-Disposition: form-data; name=${quoted(withCrlf(name))}`
     if (typeof value === 'string') return [`${head}\r\n\r\n${withCrlf(value)}\r\n`]
     const type = value.type || 'application/octet-stream'
-    // Node 20 wraps a blob from a file in an object that is no blob, but whose slice is one.
     return [
       `${head}; filename=${quoted(value.name)}\r\nContent-Type: ${type}\r\n\r\n`,
-      value.slice(),
+      value,
       '\r\n',
     ]
   })

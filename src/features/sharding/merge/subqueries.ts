@@ -13,7 +13,6 @@ import { lostInLiterals } from '../query/merging/mysql-merge.ts'
 import { select } from '../query/merging/select.ts'
 import { joinNodes } from '../query/physical.ts'
 import { identifier, type Node, raw, reference } from '../query/tree.ts'
-import { indexBy } from '../sql/list.ts'
 import type { Query } from '../sql/syntax/tree.ts'
 import { descendants, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { type Clauses, resolveClauses } from './clauses.ts'
@@ -127,7 +126,7 @@ function isAmong({ dialect }: Run, outputs: Outputs, rows: readonly Row[]): Node
   // Postgres can take minutes to compile a long OR, so the rows with the same nulls share a list.
   const listOf = (row: Row) =>
     dialect.name === 'postgres' ? String(givenIn(row).map(({ name }) => name)) : row
-  const lists = indexBy(rows, listOf)
+  const lists = Map.groupBy(rows, listOf)
   const matches = [...lists.values()].map((list) => {
     const first = list[0] as Row
     const given = givenIn(first)

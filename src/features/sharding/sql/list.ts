@@ -77,22 +77,7 @@ export function halves<Element>(list: readonly Element[]): [Element[], Element[]
   return [list.slice(0, middle), list.slice(middle)]
 }
 
-/** `Map.groupBy`, which Node 20 lacks. */
-export function indexBy<Element, Key>(
-  list: Iterable<Element>,
-  keyOf: (element: Element) => Key,
-): Map<Key, Element[]> {
-  const groups = new Map<Key, Element[]>()
-  for (const element of list) {
-    const key = keyOf(element)
-    const group = groups.get(key)
-    if (group) group.push(element)
-    else groups.set(key, [element])
-  }
-  return groups
-}
-
 export const groupBy = <Element>(
   list: Iterable<Element>,
   keyOf: (element: Element) => string,
-): Element[][] => [...indexBy(list, keyOf).values()]
+): Element[][] => [...Map.groupBy(list, keyOf).values()]

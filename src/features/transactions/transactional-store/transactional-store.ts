@@ -177,10 +177,7 @@ function createInterruption(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ) {
-  let interrupt: (reason: Error) => void = () => {}
-  const interrupted = new Promise<never>((_, reject) => {
-    interrupt = reject
-  })
+  const { promise: interrupted, reject: interrupt } = Promise.withResolvers<never>()
   interrupted.catch(() => {}) // between two attempts nobody listens
   const timer = node.runtime.timers.schedule(timeoutMs, () =>
     interrupt(new DeadlineExceededError('not-applied', `not committed within ${timeoutMs} ms`)),

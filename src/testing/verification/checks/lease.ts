@@ -34,7 +34,7 @@ export function checkLease(
 ): CheckReport<LeaseFinding> {
   const found = createFindings<LeaseFinding>()
   const granted = new Map<string, ReadonlySet<bigint>>()
-  for (const [name, entries] of groupByName(grants)) {
+  for (const [name, entries] of Map.groupBy(grants, ({ name }) => name)) {
     const byCall = [...entries].sort((a, b) => a.calledAt - b.calledAt)
     const byReturn = [...entries].sort((a, b) => a.returnedAt - b.returnedAt)
     const tokens = new Set<bigint>()
@@ -54,7 +54,7 @@ export function checkLease(
     }
     granted.set(name, tokens)
   }
-  for (const [name, entries] of groupByName(accepted)) {
+  for (const [name, entries] of Map.groupBy(accepted, ({ name }) => name)) {
     let largest: bigint | undefined
     for (const { token } of [...entries].sort((a, b) => a.at - b.at)) {
       if (completeGrants && granted.get(name)?.has(token) !== true) {
@@ -66,16 +66,4 @@ export function checkLease(
     }
   }
   return found.report(grants.length + accepted.length > 0)
-}
-
-function groupByName<Item extends { readonly name: string }>(
-  items: readonly Item[],
-): Map<string, Item[]> {
-  const groups = new Map<string, Item[]>()
-  for (const item of items) {
-    const group = groups.get(item.name)
-    if (group === undefined) groups.set(item.name, [item])
-    else group.push(item)
-  }
-  return groups
 }

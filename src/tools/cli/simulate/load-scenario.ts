@@ -5,7 +5,6 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { SimulateOptions } from '../../../testing/simulator/world.ts'
 import type { Scenario } from '../../../testing/world.ts'
@@ -66,19 +65,7 @@ export async function loadScenario(target: string): Promise<NamedScenario> {
       `there is no file "${target}"${orName}; a scenario is a module that exports a function named \`scenario\``,
     )
   }
-  return toScenario(target, target, await importModule(target, path))
-}
-
-async function importModule(target: string, path: string): Promise<unknown> {
-  try {
-    return await import(pathToFileURL(path).href)
-  } catch (cause) {
-    if (Object(cause).code !== 'ERR_UNKNOWN_FILE_EXTENSION') throw cause
-    throw new InvalidArgumentError(
-      `Node ${process.versions.node} cannot load ${target} (${errorMessage(cause)}); for TypeScript, use Node 22.18 or newer, or compile it to JavaScript first`,
-      { cause },
-    )
-  }
+  return toScenario(target, target, await import(pathToFileURL(path).href))
 }
 
 function toScenario(target: string, about: string, module: unknown): NamedScenario {

@@ -3,7 +3,6 @@
  * say which it has, so they are recognised by their content.
  */
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib'
-import { fromBase64 } from '../../../core/runtime/bytes.ts'
 import { fromBlanks, splitTypes } from '../../../core/values/json/text.ts'
 
 const decompressedBytesMax = 32 * 2 ** 20
@@ -66,7 +65,7 @@ export function* base64Runs(text: string): Iterable<Uint8Array> {
     // Names, numbers and hexadecimal digests.
     if (!/[A-Z]/.test(run) || run.length % 4 === 1) continue
     const standard = run.replaceAll('-', '+').replaceAll('_', '/')
-    yield fromBase64(standard.padEnd(Math.ceil(run.length / 4) * 4, '='))
+    yield Uint8Array.fromBase64(standard.padEnd(Math.ceil(run.length / 4) * 4, '='))
   }
 }
 

@@ -39,8 +39,6 @@ function boundariesOf(value: string): Boundaries {
   }
 }
 
-const escapePattern = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&')
-
 export class TokenSet {
   /** Values with the same boundaries share a pattern. */
   readonly #patterns: readonly RegExp[]
@@ -56,7 +54,7 @@ export class TokenSet {
       const { before, after, ignoresCase } = JSON.parse(key) as Boundaries
       const start = before.length > 0 ? `(?<!${before.join('|')})` : ''
       const end = after.length > 0 ? `(?!${after.join('|')})` : ''
-      const alternatives = [...spellings].map(escapePattern).join('|')
+      const alternatives = [...spellings].map(RegExp.escape).join('|')
       return new RegExp(`${start}(?:${alternatives})${end}`, ignoresCase ? 'iv' : 'v')
     })
   }

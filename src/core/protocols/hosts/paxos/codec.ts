@@ -4,7 +4,6 @@
  */
 
 import { CorruptDataError, FormatTooNewError } from '../../../errors/errors.ts'
-import { fromBase64, toBase64 } from '../../../runtime/bytes.ts'
 import type { DurableState } from '../../paxos/types.ts'
 
 const format = 1
@@ -42,12 +41,12 @@ const bytesKey = '$bytes'
 
 function packBytes(_: string, value: unknown): unknown {
   if (!(value instanceof Uint8Array)) return value
-  return { [bytesKey]: toBase64(value) }
+  return { [bytesKey]: value.toBase64() }
 }
 
 function unpackBytes(_: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || !(bytesKey in value)) return value
-  return fromBase64(String(value[bytesKey]))
+  return Uint8Array.fromBase64(String(value[bytesKey]))
 }
 
 export function encodeState(state: DurableState): Uint8Array {

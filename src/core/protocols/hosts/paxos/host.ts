@@ -78,10 +78,7 @@ export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Pr
     stalled: (forMs) => options.observer?.event('paxosDiskStalled', { id, folder, forMs }),
     recovered: (forMs) => options.observer?.event('paxosDiskRecovered', { id, forMs }),
   })
-  let stop: (reason: StopReason) => void = () => {}
-  const stopped = new Promise<StopReason>((resolve) => {
-    stop = resolve
-  })
+  const { promise: stopped, resolve: stop } = Promise.withResolvers<StopReason>()
   let isStopped = false
   /** The last slot that was applied, and the one at which a snapshot was last attempted. */
   let applied = 0

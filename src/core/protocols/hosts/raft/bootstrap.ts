@@ -46,10 +46,7 @@ export function createBootstrap(context: MemberContext, hooks: BootstrapHooks): 
   const outage = trackOutage(context, { task, fields: { id: self.id } })
   const beganMs = clock.monotonicMs()
   let timer: Timer | undefined
-  let decide = (): void => {}
-  const decided = new Promise<void>((resolve) => {
-    decide = resolve
-  })
+  const { promise: decided, resolve: decide } = Promise.withResolvers<void>()
   state.awaitsFounders =
     policy !== undefined && lastIndexOf(state.log) === 0 && configuration.voters.includes(self.id)
 

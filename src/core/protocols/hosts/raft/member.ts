@@ -163,10 +163,7 @@ export async function runMember(context: MemberContext): Promise<RaftHost> {
     } else loop.push({ kind: 'unreachable', member: peer })
   }
 
-  let settle: (reason: StopReason) => void = () => {}
-  const stopped = new Promise<StopReason>((resolve) => {
-    settle = resolve
-  })
+  const { promise: stopped, resolve: settle } = Promise.withResolvers<StopReason>()
 
   function stop(reason: StopReason): Promise<void> {
     stopping ??= shutDown(reason)

@@ -2,7 +2,7 @@
  * Publishes events and spans on `node:diagnostics_channel` for monitoring tools: a channel such as `holdfast:messageFailed`
  * for an event, and a `TracingChannel` `holdfast:NAME` for a span. A channel without subscribers costs one check.
  */
-import { type Channel, channel } from 'node:diagnostics_channel'
+import { channel, type TracingChannel, tracingChannel } from 'node:diagnostics_channel'
 import {
   type Fields,
   noSpan,
@@ -21,15 +21,13 @@ export interface SpanMessage {
   result?: unknown
 }
 
-type SpanChannels = Readonly<Record<'start' | 'end' | 'asyncStart' | 'asyncEnd' | 'error', Channel>>
-
 /** Bounds the cache in case a name contains data. Node itself collects unused channels. */
 const channelsMax = 2_000
 
 /** Creates an observer that publishes events and spans on `node:diagnostics_channel`, as `holdfast:NAME`. */
 export function diagnosticsChannels(): Pick<Observer, 'event' | 'span'> {
   const events = memoize((name) => channel(`holdfast:${name}`))
-  const spans = memoize(spanChannels)
+  const spans = memoize((name) => tracingChannel<SpanMessage>(`holdfast:${name}`))
 
   return {
     event(name: string, fields: Fields = {}) {
@@ -38,32 +36,14 @@ export function diagnosticsChannels(): Pick<Observer, 'event' | 'span'> {
     },
     span(name, options, work) {
       const channels = spans(name)
-      // Not `TracingChannel.hasSubscribers`: early versions of Node 20 do not have it.
-      const hasSubscribers =
-        channels.start.hasSubscribers ||
-        channels.end.hasSubscribers ||
-        channels.asyncStart.hasSubscribers ||
-        channels.asyncEnd.hasSubscribers ||
-        channels.error.hasSubscribers
-      return hasSubscribers ? runTraced(channels, name, options, work) : work(noSpan)
+      return channels.hasSubscribers ? runTraced(channels, name, options, work) : work(noSpan)
     },
-  }
-}
-
-function spanChannels(name: string): SpanChannels {
-  const channelFor = (point: string): Channel => channel(`tracing:holdfast:${name}:${point}`)
-  return {
-    start: channelFor('start'),
-    end: channelFor('end'),
-    asyncStart: channelFor('asyncStart'),
-    asyncEnd: channelFor('asyncEnd'),
-    error: channelFor('error'),
   }
 }
 
 /** Publishes in the same order as `TracingChannel.tracePromise`. */
 async function runTraced<Result>(
-  channels: SpanChannels,
+  channels: TracingChannel<SpanMessage>,
   name: string,
   { kind = 'internal', attributes, parent }: SpanOptions,
   work: (span: Span) => Promise<Result>,

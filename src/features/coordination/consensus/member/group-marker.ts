@@ -39,11 +39,8 @@ export function createGroupMarker(options: LogOptions): GroupMarker {
   let newAtMs = -Infinity
   let writing: Promise<unknown> | undefined
   let firstWait: Promise<void> | undefined
-  let finish = (): void => {}
   /** The marker is stored, or never will be. */
-  const finished = new Promise<void>((resolve) => {
-    finish = resolve
-  })
+  const { promise: finished, resolve: finish } = Promise.withResolvers<void>()
 
   async function checkIsNew(records: RecordStore): Promise<void> {
     const checkedAtMs = clock.monotonicMs()

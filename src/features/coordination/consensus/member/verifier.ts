@@ -60,10 +60,7 @@ export function createVerifier(
   let suspectedAt = 0
   let isClosed = false
   let timer: Timer | undefined
-  let stop = (_: Error): void => {}
-  const diverged = new Promise<Error>((resolve) => {
-    stop = resolve
-  })
+  const { promise: diverged, resolve: stop } = Promise.withResolvers<Error>()
 
   /**
    * Polls the others until the entries that are applied now are confirmed. It polls at least once, whatever `withinMs`

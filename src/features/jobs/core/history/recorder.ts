@@ -135,10 +135,9 @@ function createHistoryRecorder(node: HoldfastNode): HistoryRecorder {
 }
 
 function getOrCreateCounts(byStart: CountsByMinute, startMs: number, name: string): Counts {
-  if (!byStart.has(startMs)) byStart.set(startMs, new Map())
-  const names = byStart.get(startMs) as Map<string, Counts>
-  if (!names.has(name)) names.set(name, emptyCounts())
-  return names.get(name) as Counts
+  return byStart
+    .getOrInsertComputed(startMs, () => new Map())
+    .getOrInsertComputed(name, emptyCounts)
 }
 
 function toBuckets(minutes: CountsByMinute): HistoryBucket[] {

@@ -48,20 +48,6 @@ interface Probe extends Branches {
 /** They must fit in one journal entry. */
 const fixedTimersMax = 1_000
 
-export function groupBy<Item>(
-  items: Iterable<Item>,
-  keyOf: (item: Item) => string,
-): Map<string, Item[]> {
-  const groups = new Map<string, Item[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key) ?? []
-    group.push(item)
-    groups.set(key, group)
-  }
-  return groups
-}
-
 /** Without the branch of the cut, calls of one name get other numbers. So they are matched by their turn. */
 function siteOf(turn: number | undefined, key: string): string {
   const { kind, name } = parseCallKey(key)
@@ -243,9 +229,9 @@ class OriginalCalls {
     const values = [...history.values.values()].filter(({ firstAt }) => firstAt >= before.length)
     this.#source = source
     this.#copy = copy
-    this.#callsBySite = groupBy(calls, ({ turn, key }) => siteOf(turn, key))
-    this.#valuesBySite = groupBy(values, ({ turn, key }) => siteOf(turn, key))
-    this.#recordsByName = groupBy(later, ({ key }) => siteOf(undefined, key))
+    this.#callsBySite = Map.groupBy(calls, ({ turn, key }) => siteOf(turn, key))
+    this.#valuesBySite = Map.groupBy(values, ({ turn, key }) => siteOf(turn, key))
+    this.#recordsByName = Map.groupBy(later, ({ key }) => siteOf(undefined, key))
     this.#turnsWithCalls = new Set(calls.map(({ turn }) => turn))
   }
 

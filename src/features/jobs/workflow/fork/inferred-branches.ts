@@ -7,7 +7,7 @@
  */
 import type { CallRecord } from '../replay/call-record.ts'
 import { cleanupPrefix } from '../replay/entries.ts'
-import { type Branches, groupBy } from './fork-branches.ts'
+import type { Branches } from './fork-branches.ts'
 import {
   canKeep,
   type ForkCall,
@@ -105,7 +105,7 @@ function buildCopy(source: ForkSource, overlap: Overlap, { kept, gapAt }: Result
   const laterValues = [...history.values.values()].filter(
     ({ firstAt, key }) => firstAt > lastCopiedAt && !key.startsWith(cleanupPrefix),
   )
-  const valuesByTurn = groupBy(
+  const valuesByTurn = Map.groupBy(
     laterValues,
     (value) => `${Math.max(turnOf(history, value), lastCopiedAt)}`,
   )

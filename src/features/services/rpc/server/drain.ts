@@ -21,10 +21,7 @@ export function drainSessions(
   timeoutMs: number,
 ): Drain {
   const responded = new Set<ServerSession>()
-  let end = (): void => {}
-  const over = new Promise<void>((resolve) => {
-    end = resolve
-  })
+  const { promise: over, resolve: end } = Promise.withResolvers<void>()
   const limit = timers.schedule(timeoutMs, () => end())
   let graceTimer: Timer | undefined
   void over.then(() => {

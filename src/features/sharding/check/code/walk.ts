@@ -10,7 +10,6 @@
  */
 
 import type { Definition } from '../../definition.ts'
-import { indexBy } from '../../sql/list.ts'
 import type { Code, Path, Relation, SchemaObjects, TableColumn } from '../catalog/objects.ts'
 import { fold, type PlacedTable, placedTables } from '../finding.ts'
 import { type Body, readBody } from './body.ts'
@@ -63,7 +62,7 @@ const isSystem = (path: Path): boolean =>
   builtIn.test(fold(path.at(-1) ?? '')) || systemSchemas.test(path.at(-2) ?? '')
 
 const indexByName = <Item>(items: readonly Item[], nameOf: (item: Item) => string) =>
-  indexBy(items, (item) => fold(nameOf(item)))
+  Map.groupBy(items, (item) => fold(nameOf(item)))
 
 /** Without a schema, a name is looked up in `searchPath` and then among the visible objects. */
 function lookUp<Named extends { schema: string; isVisible?: boolean }>(

@@ -15,7 +15,6 @@ import type { Router } from '../../map/router.ts'
 import { type CanonicalKey, keyText } from '../../map/shard-key.ts'
 import { getShard } from '../../map/shard-map.ts'
 import { RangeSplitError } from '../../map/split-ranges.ts'
-import { indexBy } from '../../sql/list.ts'
 import { routerIn, shardIn } from '../deadlocks.ts'
 import { movedError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
@@ -90,7 +89,7 @@ export async function fenceKeys(
   }
   pause.report()
   const localOf = (key: CanonicalKey) => fenced.get(keyText(key))?.local as LocalTransaction
-  const groups = indexBy(keys, localOf)
+  const groups = Map.groupBy(keys, localOf)
   for (const key of keys) {
     const local = localOf(key)
     const hasMoved = [...transaction.locals.values()].some(

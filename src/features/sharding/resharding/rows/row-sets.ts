@@ -8,7 +8,6 @@ import { joinBalanced } from '../../database/literals.ts'
 import type { Steps } from '../../database/shard.ts'
 import { queryEach } from '../../database/shard.ts'
 import { idSql, parseId } from '../../row-log/row-ids.ts'
-import { indexBy } from '../../sql/list.ts'
 import { shardedName } from '../schema/schema.ts'
 import { type CopyContext, selectKeys } from './copy.ts'
 import { findShardedLinks } from './references.ts'
@@ -52,7 +51,8 @@ function selectByIds(
     return columns.map(({ at }) => parts[at] ?? '')
   }
   const idsByKey = new Map<string, string[][]>()
-  for (const [key, own] of indexBy(rows, (row) => row.key)) idsByKey.set(key, own.map(literalsOf))
+  for (const [key, own] of Map.groupBy(rows, (row) => row.key))
+    idsByKey.set(key, own.map(literalsOf))
   const whole = selectKeys(copy.source, copy, table, [...idsByKey.keys()])
   if (columns.length === 0) return whole
   const isEqual = (id: readonly string[]): string =>
@@ -69,7 +69,7 @@ function selectByIds(
 
 /** One selection for each table that has any of the rows, parents first. */
 export function selectRows(copy: CopyContext, rows: Iterable<RowRef>): Selection[] {
-  const groups = indexBy(rows, ({ table }) => table)
+  const groups = Map.groupBy(rows, ({ table }) => table)
   return copy.target.schema.order.flatMap((table) => {
     const group = groups.get(table)
     return group ? selectByIds(copy, table, group, (column) => column) : []
@@ -100,7 +100,7 @@ export function* listRows(copy: CopyContext, selections: readonly Selection[]): 
 
 /** Selects the rows that refer to these, which need not exist. A reference to other columns than the id selects more rows. */
 export function selectChildren(copy: CopyContext, rows: readonly RowRef[]): Selection[] {
-  const groups = indexBy(rows, ({ table }) => table)
+  const groups = Map.groupBy(rows, ({ table }) => table)
   return findShardedLinks(copy.target.schema.foreignKeys, copy.tables).flatMap((link) => {
     const parents = groups.get(link.parentTable)
     const columnOf = (name: string) => link.columns[link.parentColumns.indexOf(name)]

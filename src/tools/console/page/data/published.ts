@@ -60,16 +60,10 @@ export function memoizeByView<Result>(
   }
 }
 
-/** In the order in which keys first appear. */
+/** `Map.groupBy`, with a type that says that no group is empty. */
 export function groupBy<Item>(
   items: readonly Item[],
   keyOf: (item: Item) => string,
 ): Map<string, [Item, ...Item[]]> {
-  const groups = new Map<string, [Item, ...Item[]]>()
-  for (const item of items) {
-    const group = groups.get(keyOf(item))
-    if (group === undefined) groups.set(keyOf(item), [item])
-    else group.push(item)
-  }
-  return groups
+  return Map.groupBy(items, keyOf) as Map<string, [Item, ...Item[]]>
 }
