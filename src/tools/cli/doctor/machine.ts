@@ -16,9 +16,8 @@ import type { Finding } from './finding.ts'
 export function checkNode(version: string): Finding {
   const subject = 'node'
   const text = `Node ${version}`
-  if (Number.parseInt(version, 10) >= 22) return { verdict: 'good', subject, text }
-  const remedy = 'it gets no security fixes any more; use Node 22.22.3, 24.15 or later'
-  return { verdict: 'doubtful', subject, text, remedy }
+  if (Number.parseInt(version, 10) >= 26) return { verdict: 'good', subject, text }
+  return { verdict: 'bad', subject, text, remedy: 'use Node 26 or newer' }
 }
 
 export function checkSqlite(): Finding {

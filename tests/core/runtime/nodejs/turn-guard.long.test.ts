@@ -4,4 +4,3 @@ import { turnGuardCases } from './turn-guard-cases.ts'
 
 describe('Bun', () => turnGuardCases(() => [tools.bun(), '--no-install']))
 describe('Deno', () => turnGuardCases(() => [tools.deno(), 'run', '--allow-all', '--cached-only']))
-describe('Node 24', () => turnGuardCases(() => [tools.node('24.21.0')]))

@@ -5,9 +5,9 @@ import { assessSyncTimes } from '../../../../src/tools/cli/doctor/folder.ts'
 import { checkNode, checkSqlite } from '../../../../src/tools/cli/doctor/machine.ts'
 import { withSqliteVersion } from '../../../core/runtime/nodejs/sqlite/sqlite-version.ts'
 
-it('an old Node is doubtful', () => {
-  expect(checkNode('20.20.2').verdict).toBe('doubtful')
-  expect(checkNode('24.15.0').verdict).toBe('good')
+it('a Node before 26 is bad', () => {
+  expect(checkNode('25.9.0').verdict).toBe('bad')
+  expect(checkNode('26.0.0').verdict).toBe('good')
 })
 
 it.each([

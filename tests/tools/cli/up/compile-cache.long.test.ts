@@ -1,12 +1,11 @@
 /**
- * `holdfast up` on a Node that has a compile cache.
+ * The compile cache of the services of `holdfast up`.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterEach, expect, it } from 'vitest'
 import { projectFolder, shops, until } from '../../../examples/shop/running-shop.ts'
-import { tools } from '../../../package/toolchains.ts'
 
 const house = shops()
 afterEach(() => house.close())
@@ -35,7 +34,7 @@ it.each([
     writeFileSync(join(folder, 'web.mjs'), service)
     const { output } = house.startUp({
       plan,
-      command: [tools.node('22.23.3'), join(projectFolder, 'dist/tools/cli/main.js'), 'up', plan],
+      command: [process.execPath, join(projectFolder, 'dist/tools/cli/main.js'), 'up', plan],
       environment: { ...environment, TMPDIR: folder },
     })
     const found = await until('the service', () => /the cache is (\w+)/.exec(output())?.[1])
