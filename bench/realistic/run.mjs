@@ -1,7 +1,7 @@
 /**
  * Jobs under the load of a typical service (`workload.mjs`), beside BullMQ, pg-boss, Graphile Worker and Sidequest. First each contestant runs
  * at its highest rate. Then all run at half the rate of the slowest, or only at `--rate`, for latency and memory. A figure is the
- * median of alternating rounds, after one that warms up. The peers need Node 22 or later.
+ * median of alternating rounds, after one that warms up.
  *
  *   node bench/realistic/run.mjs [--only REGEXP] [--rounds 3] [--seconds 5] [--rate JOBS_PER_SECOND | --saturated-only]
  */
