@@ -1,26 +1,29 @@
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import org.opensearch.analysis.common.CommonAnalysisPlugin;
+import java.util.Objects;
+import java.util.stream.Stream;
+import org.opensearch.Version;
 import org.opensearch.common.settings.Settings;
 import org.opensearch.env.Environment;
 import org.opensearch.node.InternalSettingsPreparer;
 import org.opensearch.node.Node;
-import org.opensearch.plugins.Plugin;
-import org.opensearch.transport.Netty4Plugin;
+import org.opensearch.plugins.PluginInfo;
 
 /** Starts one OpenSearch node from its jars, for tests. Each argument is a setting: name=value. */
 public class OpenSearchNode extends Node {
-  OpenSearchNode(Environment environment) throws ClassNotFoundException {
+  OpenSearchNode(Environment environment) {
     super(environment, plugins(), false);
   }
 
   /** The system property "plugin" names one more, whose jars are on the class path. */
-  static List<Class<? extends Plugin>> plugins() throws ClassNotFoundException {
-    List<Class<? extends Plugin>> plugins = new ArrayList<>(List.of(Netty4Plugin.class, CommonAnalysisPlugin.class));
-    String other = System.getProperty("plugin");
-    if (other != null) plugins.add(Class.forName(other).asSubclass(Plugin.class));
-    return plugins;
+  static List<PluginInfo> plugins() {
+    return Stream.of(
+            "org.opensearch.transport.Netty4ModulePlugin",
+            "org.opensearch.analysis.common.CommonAnalysisModulePlugin",
+            System.getProperty("plugin"))
+        .filter(Objects::nonNull)
+        .map(name -> new PluginInfo(name, name, "1", Version.CURRENT, "25", name, List.of(), false))
+        .toList();
   }
 
   public static void main(String[] arguments) throws Exception {

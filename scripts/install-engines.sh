@@ -29,21 +29,21 @@ packages_of() {
     perconaToolkit) echo percona-toolkit ;;
     s3) echo minio-server ;;
     prometheus) echo prometheus ;;
-    zipkin) echo default-jre-headless maven ;;
+    zipkin) echo openjdk=25 maven=3.10 ;;
     etcd) echo etcd-server ;;
     etcd3.6) echo etcd=3.6 ;;
-    zookeeper) echo zookeeper default-jre-headless ;;
+    zookeeper) echo zookeeper openjdk=25 ;;
     memcached) echo memcached ;;
     nats) echo nats-server ;;
-    kafka) echo default-jre-headless maven ;;
-    opensearch | opensearchSecurity | flink | eureka | rocketmq) echo default-jdk-headless maven ;;
-    redisson) echo redis-server default-jdk-headless maven ;;
-    curator) echo zookeeper default-jdk-headless maven ;;
-    dubbo) echo default-jdk-headless maven protobuf-compiler libprotobuf-dev ;;
+    kafka) echo openjdk=25 maven=3.10 ;;
+    opensearch | opensearchSecurity | flink | eureka | rocketmq) echo openjdk=25 maven=3.10 ;;
+    redisson) echo redis-server openjdk=25 maven=3.10 ;;
+    curator) echo zookeeper openjdk=25 maven=3.10 ;;
+    dubbo) echo openjdk=25 maven=3.10 protobuf-compiler libprotobuf-dev ;;
     consul) echo consul ;;
     etcdctl) echo etcd-server etcd-client ;;
     kubernetes) echo etcd-server kubernetes-server ;;
-    spark) echo default-jre-headless python3-venv ;;
+    spark) echo openjdk=25 python3-venv ;;
     *) usage ;;
   esac
 }
@@ -75,7 +75,7 @@ install_postgres18() {
 # Debian and conda-forge have only etcd 3.4, so 3.6 is built from its Go module.
 install_etcd36() {
   [ ! -x /usr/local/lib/etcd-3.6/etcd ] || return 0
-  command -v go >/dev/null || { echo 'etcd 3.6 needs a current Go' >&2; exit 1; }
+  require_version Go 1.27 go version
   sources=$(mktemp -d)
   printf '%s\n' 'package main' 'import ("os"; "go.etcd.io/etcd/server/v3/etcdmain")' \
     'func main() { etcdmain.Main(os.Args) }' >"$sources/main.go"
@@ -120,6 +120,16 @@ install_redis8() {
   echo 'engines: installed Redis 8'
 }
 
+# Debian's Java and Maven are too old, so these must be on the PATH. require_version NAME LEAST COMMAND…
+require_version() {
+  tool=$1
+  least=$2
+  shift 2
+  found=$("$@" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | head -1)
+  dpkg --compare-versions "${found:-0}" ge "$least" ||
+    { echo "$name needs $tool $least or newer on the PATH; found ${found:-none}" >&2; exit 1; }
+}
+
 [ $# -gt 0 ] || usage
 [ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 perconaToolkit s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl consul eureka dubbo rocketmq
 
@@ -136,6 +146,8 @@ for name in "$@"; do
       redis-server=8) install_redis8; continue ;;
       rabbitmq-server=4) install_rabbitmq4; continue ;;
       kubernetes-server) install_kubernetes; continue ;;
+      openjdk=*) require_version Java "${package#*=}" javac -version; continue ;;
+      maven=*) require_version Maven "${package#*=}" mvn -B -v; continue ;;
       consul) install_consul; continue ;;
       litestream) install_litestream; continue ;;
       etcd=3.6) install_etcd36; continue ;;
@@ -202,38 +214,39 @@ fetch_jars() {
 }
 
 fetch_kafka() {
-  fetch_jars "$1" org.apache.kafka:kafka_2.13:4.4.0 org.slf4j:slf4j-simple:1.7.36 &&
+  fetch_jars "$1" org.apache.kafka:kafka_2.13:4.4.0 org.slf4j:slf4j-api:2.0.20 org.slf4j:slf4j-simple:2.0.20 &&
     # For the group tool, which needs none of this jar's further dependencies.
     mvn -q -B dependency:copy -Dartifact=org.apache.kafka:kafka-tools:4.4.0 -Dmdep.stripVersion -DoutputDirectory="$1"
 }
 
-# The jars have no program that starts a node, so a small one is compiled. 2.19 is the last for Java 17.
+# The jars have no program that starts a node, so a small one is compiled. fetch_opensearch FOLDER [VERSION]
 fetch_opensearch() {
-  fetch_jars "$1" org.opensearch:opensearch:2.19.6 org.opensearch.plugin:transport-netty4-client:2.19.6 \
-    org.opensearch.plugin:analysis-common:2.19.6 org.apache.logging.log4j:log4j-core:2.25.4 &&
+  version=${2:-3.9.0}
+  fetch_jars "$1" "org.opensearch:opensearch:$version" "org.opensearch.plugin:transport-netty4-client:$version" \
+    "org.opensearch.plugin:analysis-common:$version" org.apache.logging.log4j:log4j-core:2.26.1 &&
     javac -nowarn -proc:none -cp "$1/*" -d "$1" "$(dirname "$0")/OpenSearchNode.java"
 }
 
-# The same node, with the security plugin in its folder "security". Maven leaves markers in its working directory.
+# The newest node whose security plugin Maven has, with that in its folder "security". Maven leaves markers in its working directory.
 fetch_opensearchSecurity() {
-  fetch_opensearch "$1" && (
+  fetch_opensearch "$1" 3.4.0 && (
     cd "$1" && mvn -q -B dependency:unpack -DoutputDirectory="$1/security" \
-      -Dartifact=org.opensearch.plugin:opensearch-security:2.19.4.0:zip
+      -Dartifact=org.opensearch.plugin:opensearch-security:3.4.0.0:zip
   )
 }
 
-# Maven has no distribution of Flink, so a small program runs SQL on an embedded cluster. The connector is built for 2.2.
+# Maven has no distribution of Flink, so a small program runs SQL on an embedded cluster. The connector is built for 2.3.
 fetch_flink() {
-  fetch_jars "$1" org.apache.flink:flink-clients:2.2.1 org.apache.flink:flink-table-api-java:2.2.1 \
-    org.apache.flink:flink-table-planner-loader:2.2.1 org.apache.flink:flink-table-runtime:2.2.1 \
-    org.apache.flink:flink-connector-base:2.2.1 org.apache.flink:flink-connector-files:2.2.1 \
-    org.apache.flink:flink-json:2.2.1 org.apache.flink:flink-sql-connector-kafka:5.0.0-2.2 &&
+  fetch_jars "$1" org.apache.flink:flink-clients:2.3.0 org.apache.flink:flink-table-api-java:2.3.0 \
+    org.apache.flink:flink-table-planner-loader:2.3.0 org.apache.flink:flink-table-runtime:2.3.0 \
+    org.apache.flink:flink-connector-base:2.3.0 org.apache.flink:flink-connector-files:2.3.0 \
+    org.apache.flink:flink-json:2.3.0 org.apache.flink:flink-sql-connector-kafka:5.1.0-2.3 &&
     javac -nowarn -proc:none -cp "$1/*" -d "$1" "$(dirname "$0")/FlinkSql.java"
 }
 
 # The Java libraries whose locks Holdfast shares.
 fetch_redisson() {
-  fetch_jars "$1" org.redisson:redisson:4.8.0
+  fetch_jars "$1" org.redisson:redisson:4.9.0
 }
 
 fetch_curator() {
@@ -242,20 +255,20 @@ fetch_curator() {
 
 # The servers of the manual's recipes. Their tests compile the programs that start them.
 fetch_eureka() {
-  fetch_jars "$1" org.springframework.cloud:spring-cloud-starter-netflix-eureka-server:4.3.0 org.slf4j:slf4j-api:2.0.17
+  fetch_jars "$1" org.springframework.cloud:spring-cloud-starter-netflix-eureka-server:5.1.1 org.slf4j:slf4j-api:2.0.20
 }
 
 fetch_dubbo() {
-  fetch_jars "$1" org.apache.dubbo:dubbo:3.3.6 com.google.protobuf:protobuf-java:3.25.5 \
+  fetch_jars "$1" org.apache.dubbo:dubbo:3.3.8 com.google.protobuf:protobuf-java:3.25.5 \
     com.google.protobuf:protobuf-java-util:3.25.5
 }
 
 fetch_rocketmq() {
-  fetch_jars "$1" org.apache.rocketmq:rocketmq-proxy:5.3.3 org.apache.rocketmq:rocketmq-namesrv:5.3.3
+  fetch_jars "$1" org.apache.rocketmq:rocketmq-proxy:5.5.1 org.apache.rocketmq:rocketmq-namesrv:5.5.1
 }
 
 fetch_zipkin() {
-  mvn -q -B dependency:copy -Dartifact=io.zipkin:zipkin-server:3.5.1:jar:slim \
+  mvn -q -B dependency:copy -Dartifact=io.zipkin:zipkin-server:3.6.1:jar:slim \
     -Dmdep.stripVersion -DoutputDirectory="$1"
 }
 

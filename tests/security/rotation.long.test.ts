@@ -120,7 +120,7 @@ async function read(own: OwnDatabase, hasEvents: boolean): Promise<void> {
   outbox(node, 'mail')
   orders.consume((text) => void ordered.add(text), { concurrency: 8 })
   news
-    .group('late', { begin: 'oldest' } as never)
+    .group('late', { start: 'oldest' } as never)
     .consume((text) => void heard.add(text), { concurrency: 2 })
   await node.start()
   await until(
