@@ -33,6 +33,17 @@ engineSuite('postgres', 'rare states of Postgres', () => {
     await runtime.close()
   })
 
+  test('a queue or log whose row is gone is declared again', async () => {
+    const { queues, logs } = stores
+    await Promise.all([queues.declare('emptied', {}), logs.declare('emptied', { partitions: 1 })])
+    await pool.query(`delete from holdfast_queue where name = 'shop:emptied';
+      delete from holdfast_log where name = 'shop:emptied'`)
+    await queues.publish('emptied', { id: 'a', body: '' })
+    await logs.append('emptied', { id: 'a', body: '' })
+    expect(await queues.stats('emptied')).toMatchObject({ ready: 1 })
+    expect((await logs.read('emptied', 0, 'oldest', { limit: 9 })).entries).toHaveLength(1)
+  })
+
   test('QU-1: a lone consumer that comes back after its time leaves no message behind', async () => {
     const { queues } = stores
     await queues.declare('late', {})

@@ -213,10 +213,10 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
     await node.start()
     await events.send('new')
     await eventually(got).toEqual(['waiting', 'new'])
-    // Neither heartbeats nor declarations have used up an id.
+    // Neither heartbeats nor declarations have used up an id. The group has a second row, as a holder.
     const ids =
       "select last_value::int as last from pg_sequences where sequencename ~ '^holdfast_log(_group)?_id'"
-    expect(await fresh.ask(ids)).toEqual([{ last: 1 }, { last: 1 }])
+    expect(await fresh.ask(ids)).toEqual([{ last: 2 }, { last: 1 }])
   })
 
   test('after the tables were emptied, messages reach their own queue and topic, and it is reported', async () => {

@@ -2,7 +2,6 @@
  * A process remembers the ids of its queues and topics. After the tables were emptied or restored, or a failover lost the
  * last commits, such an id may belong to another name. So each statement checks it, at the cost of one index lookup.
  */
-import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { sqlStateOf } from './errors.ts'
 
 const marker = 'the remembered id is stale'
@@ -18,6 +17,6 @@ export function withIdCheck(table: 'holdfast_queue' | 'holdfast_log', text: stri
   return text.replaceAll('$1::int', () => checked)
 }
 
-/** Whether the id check failed, in which case the statement had no effect. */
+/** Whether the id check failed, in which case the statement had no effect. Only the client's own error quotes the marker. */
 export const isStaleId = (error: unknown): boolean =>
-  sqlStateOf(error) === '22P02' && errorMessage(error).includes(marker)
+  sqlStateOf(error) === '22P02' && String(Object((error as Error).cause).message).includes(marker)
