@@ -229,11 +229,11 @@ function addressBook({ durable }: PaxosState): AddressBook {
   const unconfigured = new Map<NodeId, string>()
 
   function configuredAddress(node: NodeId): string | undefined {
-    for (const { configuration } of durable.configurations.toReversed()) {
-      const address = configuration.addresses[node]
-      if (address !== undefined) return address
-    }
-    return durable.genesis.configuration.addresses[node]
+    // The name comes from the network, and may be `constructor`.
+    const newest = [durable.genesis, ...durable.configurations].findLast(({ configuration }) =>
+      Object.hasOwn(configuration.addresses, node),
+    )
+    return newest?.configuration.addresses[node]
   }
 
   return {
