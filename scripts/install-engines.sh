@@ -223,7 +223,8 @@ fetch_kafka() {
 fetch_opensearch() {
   version=${2:-3.9.0}
   fetch_jars "$1" "org.opensearch:opensearch:$version" "org.opensearch.plugin:transport-netty4-client:$version" \
-    "org.opensearch.plugin:analysis-common:$version" org.apache.logging.log4j:log4j-core:2.26.1 &&
+    "org.opensearch.plugin:analysis-common:$version" \
+    org.apache.logging.log4j:log4j-api:2.26.1 org.apache.logging.log4j:log4j-core:2.26.1 &&
     javac -nowarn -proc:none -cp "$1/*" -d "$1" "$(dirname "$0")/OpenSearchNode.java"
 }
 

@@ -96,7 +96,10 @@ for (const engine of sqlEngines) {
       await using node = nodeAt(service.url)
       defineShop(node, { hasIndex: false })
       await node.start()
-      expect((await report([service.url])).of('table changes')).toBeUndefined()
+      // The printed triggers of MySQL name the key columns.
+      expect((await report([service.url])).of('table changes')?.text).toEqual(
+        isPostgres ? undefined : expect.stringContaining('if a key column is renamed'),
+      )
       await sql(
         isPostgres
           ? 'ALTER TABLE products DISABLE TRIGGER USER'

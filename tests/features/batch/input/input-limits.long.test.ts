@@ -31,7 +31,7 @@ it.each<[string, string, () => Buffer, RegExp]>([
     /input:2: .*8388608 bytes/,
   ],
   ['a CSV line of 100 MB', 'csv', () => joined('a,b\n', filler('x,')), /input:2: .*8388608 bytes/],
-  ['a header of 100 MB', 'csv', () => filler('x,'), /input:1 .*8388608 bytes/],
+  ['a header of 100 MB', 'csv', () => filler('x,'), /input:1: .*8388608 bytes/],
   [
     'a compressed line of 100 MB',
     'csv',
