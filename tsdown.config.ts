@@ -22,6 +22,9 @@ const shopExternals = [
   'prom-client',
 ]
 
+/** The timings of plugins would be a warning on every busy machine. */
+const quiet: UserConfig = { logLevel: 'warn', checks: { bundlerTimings: false } }
+
 const browserSha256 = {
   name: 'browser-sha256',
   resolveId: (id: string) =>
@@ -46,7 +49,7 @@ const config: UserConfig[] = defineConfig([
         flatten: true,
       },
     ],
-    logLevel: 'warn',
+    ...quiet,
   },
   {
     // `scripts/build/lab-page.mjs` puts it into the Lab's one file.
@@ -59,7 +62,7 @@ const config: UserConfig[] = defineConfig([
     minify: true,
     deps: { alwaysBundle: [/.*/] },
     plugins: [browserSha256],
-    logLevel: 'warn',
+    ...quiet,
   },
   {
     // The shop is a user: it imports `holdfast/…` by its public name, resolved by package.json.
@@ -73,7 +76,7 @@ const config: UserConfig[] = defineConfig([
     dts: false,
     deps: { neverBundle: [...shopExternals, /^@?hono/, 'zod'] },
     fixedExtension: false,
-    logLevel: 'warn',
+    ...quiet,
   },
   ...['build/shop/page', 'dist/examples/shop/page'].map(
     (outDir): UserConfig => ({
@@ -87,7 +90,7 @@ const config: UserConfig[] = defineConfig([
       deps: { alwaysBundle: [/.*/] },
       plugins: [licences()],
       copy: [{ from: 'examples/shop/page/*.{html,css}', to: outDir, flatten: true }],
-      logLevel: 'warn',
+      ...quiet,
     }),
   ),
   {
@@ -118,7 +121,7 @@ const config: UserConfig[] = defineConfig([
     },
     plugins: [licences()],
     fixedExtension: false,
-    logLevel: 'warn',
+    ...quiet,
   },
 ])
 

@@ -8,8 +8,8 @@ import { root } from '../sources.mjs'
 import { chunkName, entries } from './package/layout.mjs'
 
 /**
- * Whatever can load an ES module through `require` gets one, so that a process has a single copy: Node since 20.19 and
- * 22.12 (`module-sync`), bundlers (`module`), Bun and Deno. `dist/cjs` is for the rest, above all Jest.
+ * Whatever can load an ES module through `require` gets one, so that a process has a single copy: Node (`module-sync`),
+ * bundlers (`module`), Bun and Deno. `dist/cjs` is for Jest.
  */
 function target({ file }) {
   const [esm, cjs] = ['esm', 'cjs'].map((folder) => `./dist/${folder}/${chunkName(file)}`)

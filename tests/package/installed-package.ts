@@ -154,7 +154,7 @@ export function npm(cwd: string, ...parameters: string[]): string {
 
 /** The modules that a file of `dist/esm` contains, by their paths below `dist`. */
 export const modulesIn = (chunk: string | URL): string[] =>
-  fs.readFileSync(chunk, 'utf8').match(/(?<=^\/\/#region dist\/).*/gm) ?? []
+  fs.readFileSync(chunk, 'utf8').match(/(?<=^\/\/ dist\/).*/gm) ?? []
 
 /** The first program of the README, as a reader would paste it. */
 export function firstProgram(): string {

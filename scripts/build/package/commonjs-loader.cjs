@@ -1,6 +1,6 @@
 /**
- * Runs Holdfast's ES modules as CommonJS, for Jest and for Node 22 before 22.12, so that the package needs no
- * second copy of its code. Line numbers stay those of the files in `dist/esm`.
+ * Runs Holdfast's ES modules as CommonJS, for Jest, so that the package needs no second copy of its code.
+ * Line numbers stay those of the files in `dist/esm`.
  *
  * This is no general converter. The build guarantees that a chunk has its imports on its first lines and its exports on
  * the last, that chunks import each other in no cycle, and that no string contains one of the replaced expressions.
@@ -42,14 +42,17 @@ function toRequire(_statement, whole, named, specifier) {
   return bindings.map((binding) => `const ${binding} = ${call}`).join(' ') || call
 }
 
-const toReturn = (_statement, names) =>
-  `return ${names.replace(/([\w$]+) as ([\w$]+)/g, '$2: $1')};`
+function toReturn(_statement, names, specifier) {
+  const members = names.replace(/([\w$]+) as ([\w$]+)/g, '$2: $1')
+  if (specifier === undefined) return `return ${members};`
+  return `const ${names.replace(/ as [\w$]+/g, '')} = __loader.load(${specifier}); return ${members};`
+}
 
 function toFunctionBody(source) {
   return source
     .replace(/^module\.exports = /, 'return ')
     .replace(/^(?:import .*\n)+/, (imports) => imports.replace(importStatement, toRequire))
-    .replace(/\bexport (\{.*\});\s*$/, toReturn)
+    .replace(/\bexport (\{.*\})(?: from (".*"))?;\s*$/, toReturn)
     .replace(/(?<![\w$.])import\(/g, '__loader.loadAsync(')
     .replaceAll('import.meta.url', '__loader.url')
     .replace(realmCheck, 'instanceof __loader.anyRealm.$1')
@@ -59,15 +62,9 @@ function runChunk(file) {
   const url = pathToFileURL(file).href
   const body = toFunctionBody(readFileSync(file, 'utf8'))
   const code = `(function (__loader) { 'use strict'; ${body}\n})`
-  return compile(code, file, url)({ load, loadAsync, anyRealm, url })
-}
-
-/** `vm` compiles in the main realm only, and Node may have been started with `eval` turned off. */
-function compile(code, filename, url) {
-  const { runInThisContext } = require('node:vm')
-  if (runInThisContext('Object') === Object) return runInThisContext(code, { filename })
-  // biome-ignore lint/security/noGlobalEval: it runs the package's own files in the realm of a Jest test
-  return globalThis.eval(`${code}\n//# sourceURL=${/[\s'"]/.test(filename) ? url : filename}`)
+  // biome-ignore lint/security/noGlobalEval: `vm` would compile in the main realm, not in that of the Jest test
+  const run = globalThis.eval(`${code}\n//# sourceURL=${/[\s'"]/.test(file) ? url : file}`)
+  return run({ load, loadAsync, anyRealm, url })
 }
 
 const chunks = new Map()
@@ -80,19 +77,13 @@ function load(specifier) {
   return chunks.get(specifier)
 }
 
-/** Jest has no `import()`, and an older Node cannot require an ES module, so this tries both. */
+/** Jest has no `import()`, but its `require` cannot load a URL. */
 async function loadAsync(specifier) {
   if (/^(file|data):/.test(specifier)) return import(specifier)
   // As with `import()`, the importing chunk runs to its end first.
   await undefined
-  try {
-    const loaded = load(specifier)
-    return specifier.startsWith('./') ? loaded : { default: loaded, ...loaded }
-  } catch (error) {
-    const needsImport = /^ERR_(REQUIRE_ESM|REQUIRE_ASYNC_MODULE|PACKAGE_PATH_NOT_EXPORTED)$/
-    if (specifier.startsWith('./') || !needsImport.test(error?.code)) throw error
-    return import(specifier)
-  }
+  const loaded = load(specifier)
+  return specifier.startsWith('./') ? loaded : { default: loaded, ...loaded }
 }
 
 /** The exports are writable, as `jest.spyOn` needs. */

@@ -1,5 +1,5 @@
 /**
- * Builds the code of `dist/cjs`, for loaders that cannot `require` an ES module: Jest, and Node 22 before 22.12.
+ * Builds the code of `dist/cjs`, for Jest, which can `require` an ES module only with `--experimental-vm-modules`.
  * Each entry point runs the chunks of `dist/esm` through `commonjs-loader.cjs`.
  */
 import { build } from 'rolldown'
@@ -27,7 +27,7 @@ export async function buildCommonJs(chunks) {
     input: Object.fromEntries(imported.map((id) => [nameOf(id), id])),
     platform: 'node',
     plugins: [licences()],
-    checks: { pluginTimings: false },
+    checks: { bundlerTimings: false },
     output: {
       format: 'cjs',
       strict: true,

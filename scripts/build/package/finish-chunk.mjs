@@ -34,24 +34,24 @@ function markAsPure({ id, init }, code) {
 }
 
 /**
- * Rolldown restores the name of a function that it has renamed with the statement `__name(load$1, "load")`. Both become
- * one pure constant, which moves to the top of its module because the declaration was hoisted.
+ * Rolldown restores the name of a function that it has renamed with `__name(load$1, "load")` at the top of the chunk. That
+ * statement and the function's declaration become one pure constant there, because the declaration was hoisted.
  */
-function mergeNaming(declaration, next, code) {
-  if (next?.expression?.callee?.name !== '__name') return []
-  const { id, start, end } = declaration
-  const top = code.indexOf('\n', code.lastIndexOf('//#region ', start)) + 1
-  const named = `__name(${code.slice(start, end)}, ${next.expression.arguments[1].raw})`
+function mergeNaming({ expression, start, end }, body, code) {
+  const [{ name }, { raw }] = expression.arguments
+  const declaration = body.find(
+    ({ type, id }) => type === 'FunctionDeclaration' && id.name === name,
+  )
+  const named = `__name(${code.slice(declaration.start, declaration.end)}, ${raw})`
   return [
-    [top, top, `const ${id.name} = ${pure} ${named};\n`],
-    [start, next.end, ''],
+    [start, end, `const ${name} = ${pure} ${named};`],
+    [declaration.start, declaration.end, ''],
   ]
 }
 
 function treeShakingEdits({ body }, code) {
-  return body.flatMap((statement, index) => {
-    if (statement.type === 'FunctionDeclaration')
-      return mergeNaming(statement, body[index + 1], code)
+  return body.flatMap((statement) => {
+    if (statement.expression?.callee?.name === '__name') return mergeNaming(statement, body, code)
     return statement.declarations?.flatMap((declarator) => markAsPure(declarator, code)) ?? []
   })
 }
