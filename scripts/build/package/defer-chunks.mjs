@@ -44,6 +44,13 @@ const ${listOf(bindings)} = __imports.bindings;${body}${code.slice(position, exp
 `
 }
 
+/** A bundler accepts a missing package only if its `import()` is inside `try`, and the source's `try` stays in `X.cjs`. */
+function importer(code, node) {
+  const call = textOf(code, node)
+  if (node.source.value?.startsWith('./')) return `() => ${call}`
+  return `async () => { try { return await ${call}; } catch (error) { throw error; } }`
+}
+
 /** @param lazyImport imports `lazyModule`, through which the simulator runs the code before its first event. */
 function loadFile(name, code, { imports, dynamicImports }, functions, lazyImport) {
   const lines = []
@@ -60,7 +67,7 @@ function loadFile(name, code, { imports, dynamicImports }, functions, lazyImport
       bindings.push(`${local.name}: __load${index}().${imported.name}`)
     }
   }
-  const dynamic = dynamicImports.map((node) => `() => ${textOf(code, node)}`)
+  const dynamic = dynamicImports.map((node) => importer(code, node))
   return [
     ...lines,
     lazyImport,
