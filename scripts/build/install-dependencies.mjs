@@ -9,8 +9,11 @@ import { join } from 'node:path'
 const command =
   'npm ci --ignore-scripts --no-audit --no-fund --include=dev --include=optional --global=false --dry-run=false --json=false --prefix=.'
 
-/** npm only warns of `engines`, and an older Node then fails somewhere in the build. */
-function requireNode(range) {
+/**
+ * npm only warns of `engines`, and an older Node then fails with an obscure error. The build copies this function's text into
+ * the command `holdfast`, so it may use only globals.
+ */
+export function requireNode(range) {
   const oldest = range.replace('>=', '')
   if (process.versions.node.localeCompare(oldest, 'en', { numeric: true }) >= 0) return
   console.error(`Holdfast needs Node ${oldest} or newer; this is ${process.versions.node}`)

@@ -1,10 +1,12 @@
 /**
  * Builds the code of `dist/esm`: the modules of `dist` joined into few files, because Node spends far longer on finding
- * and linking a module than on its code. No name is shortened, and a `#region` comment names each module.
+ * and linking a module than on its code. No name is shortened, and a comment names each module.
  */
 import { dirname, isAbsolute, join, posix, relative, sep } from 'node:path'
 import { build } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
+import { read } from '../../sources.mjs'
+import { requireNode } from '../install-dependencies.mjs'
 import { licences } from '../licences.mjs'
 import { deferredFeatures, deferredPrefix } from './defer-chunks.mjs'
 import {
@@ -151,22 +153,6 @@ function keptCommonJs(dist) {
   }
 }
 
-/**
- * Two bundled packages call `require('crypto')` if they can, for random keys that Holdfast never asks them for. A chunk
- * has no `require`, and the `createRequire` that Rolldown would add fails in a user's CommonJS bundle.
- */
-function withoutRequire() {
-  return {
-    name: 'without-require',
-    transform(code, id) {
-      if (!/node_modules[/\\](tweetnacl|@stablelib[/\\]random)[/\\]/.test(id)) return null
-      return code
-        .replaceAll('typeof require', '"undefined"')
-        .replace(/require\(.crypto.\)/g, 'undefined')
-    },
-  }
-}
-
 /** In a cycle, a module could run before one that it imports. */
 function requireNoCycle(chunks) {
   const left = new Map(chunks.map(({ fileName, imports }) => [fileName, imports]))
@@ -186,8 +172,8 @@ export async function buildChunks(dist) {
     external: (id, importer) =>
       importer?.startsWith(dist) === true && isExternal(id) && !isBundled(id),
     makeAbsoluteExternalsRelative: false,
-    plugins: [ownUrls(dist), keptCommonJs(dist), withoutRequire()],
-    checks: { pluginTimings: false, ineffectiveDynamicImport: false },
+    plugins: [ownUrls(dist), keptCommonJs(dist)],
+    checks: { bundlerTimings: false, ineffectiveDynamicImport: false },
     write: false,
   }
   const library = await build({
@@ -224,16 +210,23 @@ export async function buildChunks(dist) {
   ]
 }
 
+/** An older Node would fail to link a static import before the check could run. */
+const commandText = (target) => `#!/usr/bin/env node
+${requireNode}
+requireNode(${JSON.stringify(JSON.parse(read('package.json')).engines.node)});
+await import("${target}");
+`
+
 /** Replaces `dist/esm` with `files`, and each program with a re-export of its chunk. */
 export function writeChunks(dist, files) {
   replaceFolder(join(dist, 'esm'), [
-    // For each import of a `.js` file, Node 24 parses the `exports` of the nearest `package.json`, and the root's are long.
+    // esbuild and webpack read `sideEffects` from the nearest `package.json`.
     ['package.json', '{ "type": "module", "sideEffects": false }\n'],
     ...files,
   ])
   for (const path of [...programs, scenarioRegistry]) {
     const target = posix.relative(posix.dirname(`/${path}`), `/esm/${chunkName(path)}.js`)
-    const shebang = path === 'tools/cli/main.js' ? '#!/usr/bin/env node\n' : ''
-    replaceFile(join(dist, path), `${shebang}export * from "${target}";\n`)
+    const text = path === 'tools/cli/main.js' ? commandText(target) : `export * from "${target}";\n`
+    replaceFile(join(dist, path), text)
   }
 }
