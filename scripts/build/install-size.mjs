@@ -1,7 +1,7 @@
 /**
  * Reports what an install of the built package puts on a user's disk, with every dependency. It has no limit.
  *
- *   node scripts/build/install-size.mjs [--omit=optional]
+ *   node scripts/build/install-size.mjs
  */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -37,15 +37,7 @@ try {
     npm(root, 'pack', '--ignore-scripts', '--pack-destination', folder).trim().split('\n').at(-1),
   )
   writeFileSync(join(folder, 'package.json'), '{ "private": true }')
-  npm(
-    folder,
-    'install',
-    '--no-audit',
-    '--no-fund',
-    '--prefer-offline',
-    tarball,
-    ...process.argv.slice(2),
-  )
+  npm(folder, 'install', '--no-audit', '--no-fund', '--prefer-offline', tarball)
   const sizes = sizesIn(join(folder, 'node_modules'))
   const total = sizes.reduce((sum, [, bytes]) => sum + bytes, 0)
   for (const [name, bytes] of [

@@ -20,6 +20,4 @@ if (isPrepack || !isOwnInstall) {
   // `prepack` builds from scratch, so that a tarball holds nothing of deleted sources.
   if (!isPrepack) process.argv.push('--if-stale', '--complete')
   await import('./build.mjs')
-} else {
-  await import('./keep-gypfile.mjs')
 }

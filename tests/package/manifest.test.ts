@@ -1,5 +1,5 @@
 /**
- * What `package.json` and the lock file must say, so that every package manager installs a working package.
+ * What `package.json` must say, so that every package manager installs a working package.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,10 +8,10 @@ import { bundledPackages } from '../../scripts/build/package/layout.mjs'
 import { root } from './installed-package.ts'
 import { manifest } from './toolchains.ts'
 
-const { dependencies, optionalDependencies, peerDependencies, peerDependenciesMeta } = manifest
+const { dependencies, peerDependencies, peerDependenciesMeta } = manifest
 
 it('declares every package that the library imports, also for types', () => {
-  const declared = { ...dependencies, ...optionalDependencies, ...peerDependencies }
+  const declared = { ...dependencies, ...peerDependencies }
   // The build refuses a public type that names one of these.
   const copied = [...bundledPackages, 'dns-packet']
   const imports =
@@ -33,9 +33,7 @@ it('declares every package that the library imports, also for types', () => {
 })
 
 it('gives every dependency a version range, and pins the bundled stemmers, whose output is stored', () => {
-  const pinned = Object.entries({ ...dependencies, ...optionalDependencies }).filter(
-    ([, range]) => !/^[~^]/.test(range),
-  )
+  const pinned = Object.entries(dependencies).filter(([, range]) => !/^[~^]/.test(range))
   expect(pinned.map(([name]) => name)).toEqual([])
   expect(manifest.devDependencies.porter2).toMatch(/^\d/)
   expect(manifest.devDependencies['@orama/stemmers']).toMatch(/^\d/)
@@ -46,10 +44,4 @@ it('makes every peer optional, without an upper limit on its version', () => {
     expect(peerDependenciesMeta[name], name).toEqual({ optional: true })
     expect(range, name).toMatch(/^(\*|>=[\d.]+)$/)
   }
-})
-
-it('keeps npm from compiling better-sqlite3', () => {
-  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
-  const { gypfile } = packages['node_modules/better-sqlite3']
-  expect(gypfile, 'npm dropped the line; run node scripts/build/keep-gypfile.mjs').toBe(false)
 })
