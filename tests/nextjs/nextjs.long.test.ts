@@ -3,7 +3,7 @@
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -118,12 +118,5 @@ describe('a production build', { timeout }, () => {
     await server.expectGreeting('Hello')
     server.child.kill()
     expect(await server.exited).toEqual([0, null])
-  })
-
-  it.runIf(process.version.startsWith('v20.'))('names the setting that copies SQLite', async () => {
-    const folder = copyStandalone()
-    rmSync(join(folder, 'node_modules/@photostructure'), { recursive: true })
-    const server = await serve(['server.js'], folder)
-    await vi.waitFor(() => expect(server.output).toContain('outputFileTracingIncludes'), patiently)
   })
 })

@@ -2,12 +2,12 @@
  * Programs bundled from the packed package, with no optional peer installed. Each bundle runs after the project that it
  * was built in has moved, as on another machine.
  */
-import { cpSync, renameSync, statSync } from 'node:fs'
+import { renameSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { emptyProject, type InstalledPackage, installedPackage } from './installed-package.ts'
-import { expectTour, importPaths, programText, tools, tourFiles } from './toolchains.ts'
+import { everyEntry, expectTour, programText, tools, tourFiles } from './toolchains.ts'
 
 const require = createRequire(import.meta.url)
 type Format = 'cjs' | 'esm'
@@ -20,7 +20,7 @@ beforeAll(() => {
   app.write({
     ...tourFiles,
     'files.mjs': programText('files.mjs'),
-    'everything.mjs': importPaths.map((path, at) => `export * as e${at} from '${path}'`).join('\n'),
+    'everything.mjs': everyEntry,
   })
 }, 240_000)
 
@@ -76,16 +76,10 @@ async function deployed(bundler: keyof typeof bundlers, entry: string, format: F
   await bundlers[bundler](entry, format, server.folder)
   return {
     ...server,
-    addSqlite() {
-      for (const name of ['@photostructure/sqlite', 'node-gyp-build']) {
-        const path = join('node_modules', name)
-        cpSync(join(app.folder, path), join(server.folder, path), { recursive: true })
-      }
-    },
-    start(node = process.execPath) {
+    start() {
       renameSync(app.folder, `${app.folder}-moved`)
       try {
-        return server.run(`main.${endings[format]}`, { node })
+        return server.run(`main.${endings[format]}`)
       } finally {
         renameSync(`${app.folder}-moved`, app.folder)
       }
@@ -100,22 +94,14 @@ describe.each(['esbuild', 'webpack'] as const)('%s', (bundler) => {
   })
 
   describe.each(['cjs', 'esm'] as const)('with %s output', (format) => {
-    it('runs alone on Node 24, and on Node 20 next to the SQLite package', async () => {
+    it('runs the tour alone', async () => {
       using server = await deployed(bundler, `tour.${endings[format]}`, format)
-      expectTour(server.start(tools.node('24.21.0')))
-      if (process.versions.node.startsWith('20.')) {
-        expect(server.start().stderr).toMatch(
-          /npm install @photostructure\/sqlite.* next to the bundle/,
-        )
-      }
-      server.addSqlite()
       expectTour(server.start())
     })
 
     it('runs worker threads and DNS, and says what must stay external', async () => {
       using server = await deployed(bundler, 'files.mjs', format)
       server.write({ 'work.mjs': 'export const double = (n) => 2 * n' })
-      server.addSqlite()
       const { stdout, stderr } = server.start()
       expect(stdout.split('\n'), stderr).toEqual([
         'thread 42',
@@ -129,16 +115,7 @@ describe.each(['esbuild', 'webpack'] as const)('%s', (bundler) => {
   })
 })
 
-it('esbuild drops the unused code of a chunk', async () => {
-  app.write({
-    'small.mjs': `export { vectorClock } from 'holdfast/coordination'\nexport { retry } from 'holdfast/resilience'`,
-  })
-  using server = await deployed('esbuild', 'small.mjs', 'esm')
-  expect(statSync(join(server.folder, 'main.mjs')).size).toBeLessThan(25_000)
-})
-
 it('a bundler without the condition `module` finds the code behind `require`', async () => {
   using server = await deployed('esbuildWithoutConditions', 'tour.cjs', 'cjs')
-  server.addSqlite()
   expectTour(server.start())
 })

@@ -46,7 +46,7 @@ const gitUrl = (): string => `git+${pathToFileURL(cleanClone())}`
 
 function expectBothBuilds(app: Project): void {
   expectTour(app.run('tour.mjs'))
-  expectTour(app.run('tour.cjs', { flags: ['--no-experimental-require-module'] }))
+  expectTour(app.run('tour.cjs', { flags: ['--no-require-module'] }))
 }
 
 /** Every service is killed once. The shop must be idle, so that the stock can be counted. */
@@ -96,16 +96,16 @@ it('npm start is the only command in a clone; 400 orders under kills', { timeout
 it('pnpm installs from a git URL, with hoist: false', { timeout }, () => {
   const app = newProject()
   const url = gitUrl()
-  const add = (allowed: string[]) => {
-    const settings = { hoist: false, updateNotifier: false, onlyBuiltDependencies: allowed }
+  const add = (allowBuilds: Record<string, boolean>) => {
+    const settings = { hoist: false, updateNotifier: false, allowBuilds }
     app.write({ 'pnpm-workspace.yaml': JSON.stringify(settings) })
-    return app.run(tools.pnpm(), { args: ['add', url], timeoutMs: timeout })
+    return app.run('add', { node: tools.pnpm(), args: [url], timeoutMs: timeout })
   }
   // As the installation guide says: pnpm refuses to build it, and prints the entry that allows that.
-  const refused = add([]).stdout
-  const [, entry] = /- "(holdfast@git\+.*)"/.exec(refused) ?? []
+  const refused = add({}).stderr
+  const [, entry] = /"(holdfast@git\+.*)": true/.exec(refused) ?? []
   expect(entry, refused).toBeDefined()
-  const { status, stdout, stderr } = add([entry])
+  const { status, stdout, stderr } = add({ [entry]: true })
   expect(status, stdout + stderr).toBe(0)
   expectBothBuilds(app)
 })
@@ -122,10 +122,14 @@ it('npm pack is the only command in a clone, and prints only the file name', { t
   expectBothBuilds(app)
 })
 
-it('npm ci of npm 10, which has no allowScripts, neither compiles nor builds', { timeout }, () => {
+it('npm ci neither compiles nor builds', { timeout }, () => {
   const clone = cleanClone()
-  const args = ['ci', '--no-audit', '--no-fund', '--foreground-scripts', '--prefix', clone]
-  const { status, stdout, stderr } = newProject().run(tools.npm10(), { args, timeoutMs: timeout })
+  const args = ['--no-audit', '--no-fund', '--foreground-scripts', '--prefix', clone]
+  const { status, stdout, stderr } = newProject().run('ci', {
+    node: 'npm',
+    args,
+    timeoutMs: timeout,
+  })
   expect(status, stderr).toBe(0)
   expect(stdout + stderr).not.toMatch(/node-gyp rebuild|gyp info/)
   expect(existsSync(join(clone, 'dist'))).toBe(false)

@@ -1,7 +1,7 @@
 /**
  * What a service loads from the packed package if it uses only jobs on Postgres.
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { engineSuiteWith, postgresServer } from '../../src/api/testing/engines.ts'
@@ -75,12 +75,11 @@ const ofOtherFeatures = [
 const allowed = [...needed, ...ofOtherFeatures]
 
 engineSuiteWith(describe)('postgres', 'a service with only jobs on Postgres', () => {
-  it('runs without the SQLite library, loads only the listed modules, and none after its start', {
+  it('loads only the listed modules, and none after its start', {
     timeout: 240_000,
   }, async () => {
-    const app = installedPackage('--omit=optional', pinned('pg'))
+    const app = installedPackage(pinned('pg'))
     onTestFinished(() => app.remove())
-    expect(existsSync(join(app.folder, 'node_modules/@photostructure/sqlite'))).toBe(false)
     await using server = await postgresServer()
     app.write({ ...loadRecorder, 'service.mjs': service, 'redeployed.mjs': redeployed })
     const end = app.run('service.mjs', { flags: ['--import=./register.mjs'], args: [server.url] })

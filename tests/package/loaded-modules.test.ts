@@ -8,15 +8,15 @@ import { singleModule } from './toolchains.ts'
 const asModule = (code: string): string => `data:text/javascript,${encodeURIComponent(code)}`
 
 /** A loader hook that writes the address of each module of ours. */
-const hook = asModule(`
-  import { writeSync } from 'node:fs'
-  export async function load(url, context, next) {
-    if (url.includes('/dist/')) writeSync(1, url + '\\n')
-    return next(url, context)
-  }`)
 const registered = asModule(`
-  import { register } from 'node:module'
-  register(${JSON.stringify(hook)})`)
+  import { writeSync } from 'node:fs'
+  import { registerHooks } from 'node:module'
+  registerHooks({
+    load(url, context, next) {
+      if (url.includes('/dist/')) writeSync(1, url + '\\n')
+      return next(url, context)
+    },
+  })`)
 
 function loadedBy(code: string): string[] {
   // The single modules. `package.live.test.ts` checks the chunks that Node loads.

@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { type Project, root } from './installed-package.ts'
-import { pinned, programText, tools } from './toolchains.ts'
+import { expectJestPasses, pinned, programText, tools } from './toolchains.ts'
 
 export const nestPackages = (version?: string): string[] => [
   ...['common', 'core', 'platform-express'].map((name) =>
@@ -14,7 +14,7 @@ export const nestPackages = (version?: string): string[] => [
   pinned('rxjs'),
 ]
 
-export function expectNestTestPasses(app: Project): void {
+export function expectNestTestPasses(app: Project, nodeFlags: string[] = []): void {
   const compilerOptions = {
     module: 'commonjs',
     target: 'es2022',
@@ -32,9 +32,5 @@ export function expectNestTestPasses(app: Project): void {
       declare const test: (name: string, run: () => Promise<void>, timeoutMs: number) => void
       declare const expect: (actual: unknown) => { toBe(expected: unknown): void }`,
   })
-  const args = ['--runInBand', '--no-watchman', '--no-cache', 'orders.spec.ts']
-  const { status, stderr } = app.run(join(tools.jest(), 'jest/bin/jest.js'), { args })
-  expect(status, stderr).toBe(0)
-  expect(stderr).toMatch(/Tests: +1 passed/)
-  expect(stderr).not.toMatch(/did not exit|torn down/)
+  expect(expectJestPasses(app, ['orders.spec.ts'], nodeFlags)).toMatch(/Tests: +1 passed/)
 }

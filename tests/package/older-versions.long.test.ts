@@ -1,12 +1,13 @@
 /**
- * The oldest versions that the package claims to work with.
+ * The oldest versions that the package claims to work with, and the Node versions that it refuses.
  */
-import { expect, it } from 'vitest'
-import { installedPackage } from './installed-package.ts'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { installedPackage, root } from './installed-package.ts'
 import { expectNestTestPasses, nestPackages } from './nest-project.ts'
-import { expectTour, tools, tourFiles } from './toolchains.ts'
+import { tools } from './toolchains.ts'
 
-it.each(['9.4.3', '10.4.22'])('installs and runs with NestJS %s', (version) => {
+it.each(['9.4.3', '10.4.22', '11.2.14'])('installs and runs with NestJS %s', (version) => {
   const app = installedPackage(...nestPackages(version))
   try {
     expectNestTestPasses(app)
@@ -15,19 +16,14 @@ it.each(['9.4.3', '10.4.22'])('installs and runs with NestJS %s', (version) => {
   }
 })
 
-it.each(['20.18.3', '22.11.0'])('runs on Node %s, which cannot require an ES module', (version) => {
+it('the command and npm start refuse Node 20 before it meets code that it cannot load', () => {
   const app = installedPackage()
-  try {
-    app.write({
-      ...tourFiles,
-      'feature.cjs': 'console.log(process.features.require_module === true)',
+  onTestFinished(app.remove)
+  for (const program of ['node_modules/.bin/holdfast', join(root, 'scripts/start.mjs')]) {
+    expect(app.run(program, { node: tools.node('20.18.3'), args: ['--help'] })).toEqual({
+      status: 1,
+      stdout: '',
+      stderr: 'Holdfast needs Node 26 or newer; this is 20.18.3\n',
     })
-    const node = tools.node(version)
-    expect(app.run('feature.cjs', { node }).stdout).toBe('false\n')
-    for (const file of ['tour.mjs', 'tour.cjs', 'node-required.mjs', 'node-imported.mjs']) {
-      expectTour(app.run(file, { node }))
-    }
-  } finally {
-    app.remove()
   }
 })

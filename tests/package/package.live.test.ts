@@ -4,6 +4,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -17,7 +18,8 @@ import {
   root,
 } from './installed-package.ts'
 import {
-  expectTour,
+  everyEntry,
+  expectJestPasses,
   importPaths,
   loadRecorder,
   singleModule,
@@ -36,14 +38,53 @@ beforeAll(() => {
 
 afterAll(() => installed?.remove())
 
-/** The first program, as on the first day: without the file of an earlier run. */
-function expectFirstProgram(node: string): void {
+it('runs the first program with nothing else', () => {
   rmSync(join(folder, '.holdfast'), { recursive: true, force: true })
-  const { status, stdout, stderr } = installed.run('first.mjs', { node })
-  expect(stdout, stderr).toBe('a parcel of soap\n')
-  expect(stderr).toBe('')
-  expect(status).toBe(0)
-}
+  expect(installed.run('first.mjs')).toEqual({
+    status: 0,
+    stdout: 'a parcel of soap\n',
+    stderr: '',
+  })
+})
+
+it('the command and npm start refuse an older Node in one line', () => {
+  installed.write({
+    'older.cjs': `Object.defineProperty(process.versions, 'node', { value: '24.21.0' })`,
+  })
+  for (const program of ['node_modules/.bin/holdfast', join(root, 'scripts/start.mjs')]) {
+    expect(installed.run(program, { flags: ['--require=./older.cjs'], args: ['--help'] })).toEqual({
+      status: 1,
+      stdout: '',
+      stderr: 'Holdfast needs Node 26 or newer; this is 24.21.0\n',
+    })
+  }
+})
+
+describe('esbuild, without any optional peer', () => {
+  async function bundled(contents: string): Promise<string> {
+    const { warnings, outputFiles } = await createRequire(import.meta.url)(tools.esbuild()).build({
+      stdin: { contents, resolveDir: folder },
+      bundle: true,
+      minify: true,
+      platform: 'node',
+      format: 'esm',
+      write: false,
+      logLevel: 'silent',
+    })
+    expect(warnings).toEqual([])
+    return outputFiles[0].text
+  }
+
+  it('bundles every entry point', async () => {
+    await bundled(everyEntry)
+  })
+
+  it('drops the unused code of a chunk', async () => {
+    const code = await bundled(`export { vectorClock } from 'holdfast/coordination'
+      export { retry } from 'holdfast/resilience'`)
+    expect(code.length).toBeLessThan(30_000)
+  })
+})
 
 it('the README runs code by its 12th line', () => {
   const lines = readFileSync(join(root, 'README.md'), 'utf8').split('\n')
@@ -82,19 +123,21 @@ it('has the files that are loaded by their path', () => {
   expect([...named, ...programs].filter((path) => !existsSync(join(dist, path)))).toEqual([])
 })
 
-it('runs through the CommonJS loader, which can load every chunk', () => {
+it('Jest runs the tour without configuration, and can load every chunk', {
+  timeout: 240_000,
+}, () => {
   const skipped = programs.map(chunkName)
   const chunks = readdirSync(join(folder, 'node_modules/holdfast/dist/esm')).filter(
     (name) => name.endsWith('.js') && !skipped.includes(chunkName(name)),
   )
   installed.write({
     ...tourFiles,
-    'chunks.cjs': `const { loadEntry } = require('./node_modules/holdfast/dist/cjs/loader.js')
-      for (const name of ${JSON.stringify(chunks)}) loadEntry('./' + name)`,
+    'chunks.test.js': `const { loadEntry } = require('./node_modules/holdfast/dist/cjs/loader.js')
+      test.each(${JSON.stringify(chunks)})('%s loads', (name) => void loadEntry('./' + name))`,
   })
-  const flags = ['--no-experimental-require-module', '--disallow-code-generation-from-strings']
-  expect(installed.run('chunks.cjs', { flags })).toEqual({ status: 0, stdout: '', stderr: '' })
-  expectTour(installed.run('tour.cjs', { flags }))
+  expect(expectJestPasses(installed, ['tour.test.js', 'chunks.test.js'])).toMatch(
+    /Suites: +2 passed/,
+  )
 })
 
 it('installs itself and the packages that it stands on, no more', () => {
@@ -103,13 +146,7 @@ it('installs itself and the packages that it stands on, no more', () => {
   // Optional peers are listed without a version while they are not installed.
   const below = Object.entries(listed.dependencies.holdfast.dependencies ?? {})
   const installed = below.filter(([, entry]) => Object.keys(entry as object).length > 0)
-  expect(installed.map(([name]) => name).sort()).toEqual([
-    '@photostructure/sqlite',
-    'croner',
-    'devalue',
-    'jose',
-    'lru-cache',
-  ])
+  expect(installed.map(([name]) => name).sort()).toEqual(['croner', 'devalue', 'jose', 'lru-cache'])
 })
 
 describe('what the build copies into the chunks', () => {
@@ -187,7 +224,6 @@ describe('what the build copies into the chunks', () => {
       '@orama/stemmers/LICENSE.md',
       '@exodus/bytes/LICENSE',
       '@nats-io/jetstream/LICENSE',
-      'tweetnacl/LICENSE',
       'pprof-format/LICENSE',
       'pprof-format/NOTICE',
     ]) {
@@ -229,14 +265,6 @@ describe('the chunks that Node loads', () => {
     expect(installed.run('names.mjs')).toEqual(single)
   })
 
-  it('have a package.json without exports, which Node 24 would parse for each import', () => {
-    const manifest = readFileSync(
-      join(folder, 'node_modules/holdfast/dist/esm/package.json'),
-      'utf8',
-    )
-    expect(JSON.parse(manifest)).toEqual({ type: 'module', sideEffects: false })
-  })
-
   it('are all that the first program needs', () => {
     installed.write({ ...loadRecorder, 'loaded.txt': '' })
     const { status, stderr } = installed.run('first.mjs', { flags: ['--import=./register.mjs'] })
@@ -251,14 +279,10 @@ describe('the chunks that Node loads', () => {
   it('of sharding and search are loaded by the first call, so a cache needs neither', () => {
     const program = `
       import { readFileSync } from 'node:fs'
-      import { createRequire } from 'node:module'
       import { holdfast } from 'holdfast'
       import { byHash, cache, searchIndex } from 'holdfast/data'
-      const loaded = () => [
-        ...readFileSync('loaded.txt', 'utf8').split('\\n').filter((url) => url.startsWith('file:')).map((url) => new URL(url)),
-        ...Object.keys(createRequire(import.meta.url).cache),
-      ].map((file) => readFileSync(file, 'utf8')).join()
-      const report = () => console.log(['caches', 'search', 'sharding'].filter((name) => loaded().includes('#region dist/features/' + name)).join())
+      const loaded = () => readFileSync('loaded.txt', 'utf8').match(/^file:.*/gm).map((url) => readFileSync(new URL(url), 'utf8')).join()
+      const report = () => console.log(['caches', 'search', 'sharding'].filter((name) => loaded().includes('// dist/features/' + name)).join())
       const node = holdfast({ namespace: 'deferred', observe: [] })
       await cache(node, 'prices', { freshMs: 1_000, load: () => 1 }).get('soap')
       report()
@@ -298,6 +322,25 @@ describe('the chunks that Node loads', () => {
   )
 })
 
+it('declares the type of every exported value', () => {
+  installed.write({
+    'values.mjs': `for (const [index, path] of ${JSON.stringify(importPaths)}.entries()) {
+      console.log('import * as entry' + index + ' from ' + JSON.stringify(path))
+      for (const name of Object.keys(await import(path))) console.log('void entry' + index + '.' + name)
+    }`,
+  })
+  const { stdout, stderr } = installed.run('values.mjs')
+  expect(stdout, stderr).toMatch(/^void entry\d+\.workflow$/m)
+  installed.write({ 'values.mts': stdout })
+  const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules/@types')]
+  const args = ['--noEmit', '--module', 'nodenext', ...types, 'values.mts']
+  expect(installed.run(join(root, 'node_modules/typescript-7/bin/tsc'), { args })).toEqual({
+    status: 0,
+    stdout: '',
+    stderr: '',
+  })
+})
+
 // All exports have the same form. `types.long.test.ts` checks every one, which takes minutes.
 it('types resolve (attw) and the manifest is sound (publint)', () => {
   const bin = join(root, 'node_modules/.bin')
@@ -311,63 +354,6 @@ it('types resolve (attw) and the manifest is sound (publint)', () => {
   })
   expect(publint.status, `${publint.stdout}${publint.stderr}`).toBe(0)
 })
-
-describe('SQLite', () => {
-  it('the first program runs on this Node with nothing else', () => {
-    expectFirstProgram(process.execPath)
-  })
-
-  it.each([
-    ['22.22.2', '@photostructure/sqlite'], // its own is 3.51.2, the last with the bug
-    ['22.23.3', 'node:sqlite'],
-    ['24.21.0', 'node:sqlite'],
-  ])('on Node %s it is that of %s', (version, library) => {
-    const node = tools.node(version)
-    expectFirstProgram(node)
-    const program = `import { loadSqlite } from 'holdfast/runtime/nodejs'; console.log(loadSqlite().name)`
-    const chosen = spawnSync(node, ['--input-type=module', '-e', program], { cwd: folder })
-    expect(String(chosen.stdout).trim()).toBe(library)
-  })
-
-  it('a Node that has only an affected one keeps the file to one process', () => {
-    writeFileSync(join(folder, 'alone.mjs'), aloneProgram)
-    const { stdout, stderr } = spawnSync(tools.node('22.22.2'), ['alone.mjs'], {
-      cwd: folder,
-      encoding: 'utf8',
-    })
-    expect(stdout, stderr).toMatch(
-      /^sqlSharingOff SQLite 3\.51\.2 .*\nopen\nconfiguration .*3\.51\.2/,
-    )
-    expect(stdout).toMatch(/\nclosed, and open again\n$/)
-  })
-})
-
-/** Opens a file, and starts itself to open it once more. */
-const aloneProgram = `
-import { spawnSync } from 'node:child_process'
-import { nodeRuntime } from 'holdfast/runtime/nodejs'
-const observer = { event: (name, { reason }) => console.log(name, reason) }
-const second = process.argv[2] === 'second'
-const start = () => nodeRuntime({ sqliteLibraries: ['node:sqlite'], ...(second ? {} : { observer }) })
-const open = (runtime) => runtime.sql.open({ path: 'alone.db', migrations: [], busyMs: 200 })
-const runtime = start()
-try {
-  await open(runtime)
-  if (!second) {
-    console.log('open')
-    const { stdout } = spawnSync(process.execPath, ['alone.mjs', 'second'], { encoding: 'utf8' })
-    process.stdout.write(stdout)
-    await runtime.close()
-    const next = start()
-    await open(next)
-    await next.close()
-    console.log('closed, and open again')
-  }
-} catch (error) {
-  console.log(error.code, error.message)
-}
-await runtime.close()
-`
 
 it('the tarball has the simulator and the contract cases, but not the scenarios of the repository', () => {
   const files = execFileSync('tar', ['-tzf', installed.tarball], { encoding: 'utf8' }).split('\n')

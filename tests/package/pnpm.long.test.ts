@@ -11,8 +11,8 @@ const app = emptyProject()
 
 beforeAll(() => {
   app.write({ ...tourFiles, 'pnpm-workspace.yaml': 'hoist: false\nupdateNotifier: false\n' })
-  const args = ['add', '--prefer-offline', packedPackage(), pinned('csv-parse'), ...nestPackages()]
-  const { status, stdout, stderr } = app.run(tools.pnpm(), { args })
+  const args = ['--prefer-offline', packedPackage(), pinned('csv-parse'), ...nestPackages()]
+  const { status, stdout, stderr } = app.run('add', { node: tools.pnpm(), args })
   expect(status, stdout + stderr).toBe(0)
 }, 240_000)
 
@@ -23,7 +23,8 @@ it('runs the tour', () => {
 })
 
 it('runs the test of a NestJS application under ts-jest', () => {
-  expectNestTestPasses(app)
+  // NestJS 12 ships only ES modules.
+  expectNestTestPasses(app, ['--experimental-vm-modules'])
 })
 
 it("loads an optional peer from the application's packages, in both builds and in a bundle", async () => {
@@ -41,7 +42,7 @@ it("loads an optional peer from the application's packages, in both builds and i
   })
   const counted = { status: 0, stdout: 'tea 2\n', stderr: '' }
   expect(app.run('csv.cjs')).toEqual(counted)
-  expect(app.run('csv.cjs', { flags: ['--no-experimental-require-module'] })).toEqual(counted)
+  expect(app.run('csv.cjs', { flags: ['--no-require-module'] })).toEqual(counted)
   await createRequire(import.meta.url)(tools.esbuild()).build({
     absWorkingDir: app.folder,
     entryPoints: ['csv.cjs'],
@@ -49,5 +50,5 @@ it("loads an optional peer from the application's packages, in both builds and i
     bundle: true,
     platform: 'node',
   })
-  expect(app.run('bundle.cjs', { node: tools.node('24.21.0') })).toEqual(counted)
+  expect(app.run('bundle.cjs')).toEqual(counted)
 })

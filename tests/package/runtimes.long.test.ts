@@ -1,10 +1,18 @@
 /**
- * The packed package under each runtime, module system, Jest and TypeScript 5.
+ * The packed package under each runtime, module system, Jest and TypeScript.
  */
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type InstalledPackage, installedPackage, root } from './installed-package.ts'
-import { expectTour, importPaths, programText, tools, tourFiles } from './toolchains.ts'
+import {
+  everyEntry,
+  expectJestPasses,
+  expectTour,
+  importPaths,
+  programText,
+  tools,
+  tourFiles,
+} from './toolchains.ts'
 
 let app: InstalledPackage
 
@@ -16,9 +24,7 @@ beforeAll(() => {
 afterAll(() => app?.remove())
 
 const runtimes = {
-  'this Node': () => ({}),
-  'Node 22': () => ({ node: tools.node('22.23.3') }),
-  'Node 24': () => ({ node: tools.node('24.21.0') }),
+  Node: () => ({}),
   Bun: () => ({ node: tools.bun(), flags: ['--no-install'] }),
   Deno: () => ({ node: tools.deno(), flags: ['run', '--allow-all', '--cached-only'] }),
 }
@@ -38,10 +44,11 @@ describe.each(Object.entries(runtimes))('%s', (_name, runtime) => {
   })
 })
 
-describe('a Node that cannot require an ES module', () => {
-  const flags = ['--no-experimental-require-module']
+describe('the CommonJS copy beside the ES modules', () => {
+  // With this flag, `require` resolves as in Jest, and `import` still works.
+  const flags = ['--no-require-module']
 
-  it.each(['tour.cjs', 'node-required.mjs', 'node-imported.mjs'])('runs %s', (file) => {
+  it.each(['node-required.mjs', 'node-imported.mjs'])('runs %s', (file) => {
     expectTour(app.run(file, { flags }))
   })
 
@@ -71,11 +78,8 @@ describe('a Node that cannot require an ES module', () => {
   })
 })
 
-it('Jest runs the tour without configuration, and exits', () => {
-  const args = ['--runInBand', '--no-watchman', '--no-cache', 'tour.test.js']
-  const { status, stderr } = app.run(join(tools.jest(), 'jest/bin/jest.js'), { args })
-  expect(status, stderr).toBe(0)
-  expect(stderr).not.toMatch(/did not exit|torn down/)
+it('Jest runs the tour on the ES modules, with --experimental-vm-modules', () => {
+  expectJestPasses(app, ['tour.test.js'], ['--experimental-vm-modules'])
 })
 
 it('Jest can mock Holdfast and fs, and its stack traces name the real lines', () => {
@@ -93,9 +97,7 @@ it('Jest can mock Holdfast and fs, and its stack traces name the real lines', ()
         expect(jest.requireActual('fs').readFileSync(file, 'utf8').split('\\n')[line - 1]).toMatch(/new \\w+Error/)
       })`,
   })
-  const args = ['--runInBand', '--no-watchman', '--no-cache', 'mocks.test.js']
-  const { status, stderr } = app.run(join(tools.jest(), 'jest/bin/jest.js'), { args })
-  expect(status, stderr).toBe(0)
+  expectJestPasses(app, ['mocks.test.js'])
 })
 
 describe('testNode and crashAtEveryStep', () => {
@@ -103,30 +105,28 @@ describe('testNode and crashAtEveryStep', () => {
 
   it('work under Jest, also with its fake timers', () => {
     app.write({ 'unit.test.js': tests, 'unit-faked.test.js': `jest.useFakeTimers()\n${tests}` })
-    const args = [
-      '--runInBand',
-      '--no-watchman',
-      '--no-cache',
+    const report = expectJestPasses(app, [
       'unit.test.js',
       'unit-faked.test.js',
       '--testTimeout=100000',
-    ]
-    const { status, stderr } = app.run(join(tools.jest(), 'jest/bin/jest.js'), { args })
-    expect(status, stderr).toBe(0)
-    expect(stderr).toMatch(/Tests: +6 passed/)
-    expect(stderr).not.toMatch(/did not exit|torn down/)
+    ])
+    expect(report).toMatch(/Tests: +6 passed/)
   })
 
-  it.each(['this Node', 'Node 24'])('work under node:test of %s', (name) => {
+  it('work under node:test', () => {
     app.write({ 'unit.cjs': `const { test } = require('node:test')\n${tests}` })
-    const { status, stdout } = app.run('unit.cjs', runtimes[name]())
+    const { status, stdout } = app.run('unit.cjs')
     expect(status, stdout).toBe(0)
     expect(stdout).toMatch(/pass 3\b/)
   })
 })
 
-describe('TypeScript 5, without any optional peer', () => {
-  const program = `${importPaths.map((path, index) => `export * as entry${index} from '${path}'`).join('\n')}
+describe('TypeScript, without any optional peer', () => {
+  const compilers = {
+    5: tools.typescript5,
+    7: () => join(root, 'node_modules/typescript-7/bin/tsc'),
+  }
+  const program = `${everyEntry}
     import { holdfast } from 'holdfast'
     import { queue } from 'holdfast/messaging'
     const orders = queue<string>(holdfast({ namespace: 'shop' }), 'orders')
@@ -148,37 +148,43 @@ describe('TypeScript 5, without any optional peer', () => {
       'commonjs',
       'driver.ts',
     ]
-    expect(app.run(join(tools.jest(), 'typescript/bin/tsc'), { args })).toMatchObject({
+    expect(app.run(compilers[5](), { args })).toMatchObject({
       status: 0,
       stdout: '',
     })
   })
 
   it.each([
-    ['node', 'commonjs', ['orders.ts']],
-    ['node16', 'node16', ['orders.cts', 'orders.mts']],
-    ['bundler', 'esnext', ['orders.ts']],
-  ])('checks every declaration with moduleResolution %s', (resolution, module, files) => {
-    app.write(Object.fromEntries(files.map((file) => [file, program])))
-    const args = [
-      '--noEmit',
-      '--strict',
-      '--target',
-      'es2022',
-      '--module',
-      module,
-      '--moduleResolution',
-      resolution,
-      '--types',
-      'node',
-      '--typeRoots',
-      join(root, 'node_modules/@types'),
-      ...files,
-    ]
-    const { stdout } = app.run(join(tools.jest(), 'typescript/bin/tsc'), { args })
-    // The one error shows that the types are real.
-    expect(stdout.trim().split('\n')).toEqual(
-      files.map((file) => expect.stringMatching(`^${file}.*'number' is not assignable.*'string'`)),
-    )
-  })
+    [5, 'node', 'commonjs', ['orders.ts']],
+    [5, 'node16', 'node16', ['orders.cts', 'orders.mts']],
+    [7, 'nodenext', 'nodenext', ['orders.cts', 'orders.mts']],
+    [7, 'bundler', 'esnext', ['orders.ts']],
+  ])(
+    '%i checks every declaration with moduleResolution %s',
+    (version, resolution, module, files) => {
+      app.write(Object.fromEntries(files.map((file) => [file, program])))
+      const args = [
+        '--noEmit',
+        '--strict',
+        '--target',
+        'es2022',
+        '--module',
+        module,
+        '--moduleResolution',
+        resolution,
+        '--types',
+        'node',
+        '--typeRoots',
+        join(root, 'node_modules/@types'),
+        ...files,
+      ]
+      const { stdout } = app.run(compilers[version](), { args })
+      // The one error shows that the types are real.
+      expect(stdout.trim().split('\n')).toEqual(
+        files.map((file) =>
+          expect.stringMatching(`^${file}.*'number' is not assignable.*'string'`),
+        ),
+      )
+    },
+  )
 })

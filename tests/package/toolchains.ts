@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect } from 'vitest'
 import { entries } from '../../scripts/build/package/layout.mjs'
-import { installedTool, type ProgramEnd, root } from './installed-package.ts'
+import { installedTool, type ProgramEnd, type Project, root } from './installed-package.ts'
 
 const { platform, arch } = process
 
@@ -21,14 +21,17 @@ export const tools = {
   },
   deno(): string {
     const name = `@deno/${platform}-${arch}${platform === 'linux' ? '-glibc' : ''}`
-    return join(installedTool(`${name}@2.9.6`), name, 'deno')
+    return join(installedTool(`${name}@2.9.10`), name, 'deno')
   },
-  pnpm: (): string => join(installedTool('pnpm@10.34.10'), 'pnpm/bin/pnpm.cjs'),
-  npm10: (): string => join(installedTool('npm@10.8.2'), 'npm/bin/npm-cli.js'),
-  esbuild: (): string => join(installedTool('esbuild@0.25.12'), 'esbuild'),
-  webpack: (): string => join(installedTool('webpack@5.114.3'), 'webpack'),
-  /** `node_modules` with Jest, ts-jest and TypeScript 5. */
-  jest: (): string => installedTool('jest@30.5.2', 'ts-jest@29.4.15', 'typescript@5.9.3'),
+  pnpm(): string {
+    const name = `@pnpm/exe.${platform}-${arch}`
+    return join(installedTool(`${name}@12.31.0`), name, 'pnpm')
+  },
+  esbuild: (): string => join(installedTool('esbuild@0.28.2'), 'esbuild'),
+  webpack: (): string => join(installedTool('webpack@5.114.6'), 'webpack'),
+  /** `node_modules` with Jest, ts-jest and TypeScript 6, whose API ts-jest needs. */
+  jest: (): string => installedTool('jest@30.5.2', 'ts-jest@29.4.16', 'typescript@6.0.3'),
+  typescript5: (): string => join(installedTool('typescript@5.9.3'), 'typescript/bin/tsc'),
 }
 
 export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -43,15 +46,40 @@ export function singleModule(importPath: string): string {
   return pathToFileURL(join(root, 'dist', file)).href
 }
 
-/** With the flag `--import=./register.mjs`, a program writes the URL of each module that it imports to `loaded.txt`. */
+/**
+ * With the flag `--import=./register.mjs`, a program writes the URL of each module that it loads to `loaded.txt`, except
+ * those that other packages load for themselves.
+ */
 export const loadRecorder = {
-  'hook.mjs': `import { appendFileSync } from 'node:fs'
-    export function load(url, context, next) {
-      appendFileSync('loaded.txt', url + '\\n')
-      return next(url, context)
-    }`,
-  'register.mjs': `(await import('node:module')).register('./hook.mjs', import.meta.url)`,
+  'register.mjs': `import { appendFileSync } from 'node:fs'
+    import { registerHooks } from 'node:module'
+    const seen = new Set()
+    registerHooks({
+      resolve(specifier, context, next) {
+        const resolved = next(specifier, context)
+        if (seen.has(resolved.url) || /node_modules.(?!holdfast)/.test(context.parentURL)) return resolved
+        seen.add(resolved.url)
+        appendFileSync('loaded.txt', resolved.url + '\\n')
+        return resolved
+      },
+    })`,
 }
+
+/** Runs Jest in a project, and expects it to pass and to exit. @returns its report. */
+export function expectJestPasses(app: Project, args: string[], flags: string[] = []): string {
+  const { status, stderr } = app.run(join(tools.jest(), 'jest/bin/jest.js'), {
+    flags,
+    args: ['--runInBand', '--no-watchman', '--no-cache', ...args],
+  })
+  expect(status, stderr).toBe(0)
+  expect(stderr).not.toMatch(/did not exit|torn down/)
+  return stderr
+}
+
+/** A module that re-exports every entry point. */
+export const everyEntry: string = importPaths
+  .map((path, index) => `export * as entry${index} from '${path}'`)
+  .join('\n')
 
 export const pinned = (name: string): string => `${name}@${manifest.devDependencies[name]}`
 

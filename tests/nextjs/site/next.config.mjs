@@ -1,4 +1,1 @@
-export default {
-  output: 'standalone',
-  outputFileTracingIncludes: { '/*': ['node_modules/{@photostructure/sqlite,node-gyp-build}/**'] },
-}
+export default { output: 'standalone' }
