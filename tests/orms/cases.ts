@@ -26,7 +26,7 @@ import { itemsTable, orms } from './orms.mjs'
  * @param start resolves to `{ url, stop(), driver() }`, and optionally `ownerUrl` and `migrate()`. On SQLite the driver is for
  * the other ports, in another file.
  */
-export function ormCases(dialect, start, clients = orms): void {
+export function ormCases(dialect, start, clients): void {
   const place = { dialect }
   const databaseOf = (orm) => (dialect === 'sqlite' ? ormDatabase(orm.root) : place.driver())
   beforeAll(async () => {
@@ -249,7 +249,7 @@ function participantCases(given): void {
 }
 
 function habitCases(given): void {
-  if (given.name === 'Prisma') {
+  if (given.name === 'Prisma 7') {
     test('a call after the timeout of Prisma is not applied, and names the option', async () => {
       const late = given.orm.root.$transaction(
         (tx) => sleep(150).then(() => given.seen.first(tx, 'late')),
@@ -339,7 +339,7 @@ function databaseCases(given): void {
     // The guide says that a commit can be missed if a new transaction follows.
     const missesChain = {
       mysql: /Prisma/,
-      postgres: /Prisma|Kysely|MikroORM \(newest/,
+      postgres: /Prisma|Kysely|MikroORM$/,
       sqlite: /./,
     }
     const canChain = !missesChain[dialect].test(name)

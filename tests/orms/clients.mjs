@@ -96,8 +96,7 @@ const drizzle1 = (place, max, client) =>
   drizzle({ ...place, drizzlePackage: 'drizzle-orm-1' }, max, client)
 
 function postgresJsOf({ url, set }, max) {
-  // This folder has an older release, which Prisma depends on.
-  const loaded = requireIn(set ?? '../..')('postgres')
+  const loaded = requireIn(set)('postgres')
   return (loaded.default ?? loaded)(url, { max, onnotice() {} })
 }
 

@@ -2,7 +2,7 @@
  * Installs the ORMs of this folder on demand: they are too large for the root package.
  */
 import { execFile } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
@@ -12,10 +12,10 @@ import { promisify } from 'node:util'
 
 export const folder = fileURLToPath(new URL('.', import.meta.url))
 const modules = join(folder, 'node_modules')
-const lockDigestOf = (set) =>
-  createHash('sha256')
-    .update(readFileSync(join(folder, set, 'package-lock.json')))
-    .digest('hex')
+const previousModules = join(folder, 'previous', 'node_modules')
+const sets = ['.', 'previous']
+const lockDigests = () =>
+  sets.map((set) => hash('sha256', readFileSync(join(folder, set, 'package-lock.json')))).join()
 const cleanInstall = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']
 
 const run = (command, values, env, cwd = folder) =>
@@ -47,22 +47,20 @@ async function once(step, version, work) {
 
 const providers = { postgres: 'postgresql', mysql: 'mysql', sqlite: 'sqlite' }
 
-export const prismaClientPath = (name) => join(modules, '.prisma-clients', name)
+/** In `previous`, where the generated client finds the runtime of Prisma 7. */
+export const prismaClientPath = (name) => join(previousModules, '.prisma-clients', name)
 
-const installBase = () => once('install', lockDigestOf('.'), () => run('npm', cleanInstall))
-
-/** Other releases, in a folder below this one. What it lacks is resolved here. @param {'newest' | 'previous'} set */
-export async function installSet(set) {
-  await installBase()
-  await once(set, lockDigestOf(set), () => run('npm', cleanInstall, {}, join(folder, set)))
+/** What `previous` lacks is resolved in this folder, and what this folder lacks in the root package. */
+async function installPackages() {
+  await once('install', lockDigests(), async () => {
+    for (const set of sets) await run('npm', cleanInstall, {}, join(folder, set))
+  })
 }
 
 /** @param {'postgres' | 'mysql' | 'sqlite'} dialect */
 export async function installOrms(dialect) {
-  await installBase()
-  // A child under another Node uses only sqlite3 of this folder, whose binary suits every Node.
-  if (dialect === 'sqlite' && !process.env.HOLDFAST_SQLITE_BUILT)
-    await once('sqlite', process.versions.modules, buildSqlite)
+  await installPackages()
+  if (dialect === 'sqlite') await once('sqlite', process.versions.modules, buildSqlite)
   await generatePrismaClient(dialect, dialect, itemModel)
 }
 
@@ -75,7 +73,7 @@ const itemModel = `model Item {
 
 /** Writes the client to `prismaClientPath(name)`. */
 export async function generatePrismaClient(name, dialect, models) {
-  await installBase()
+  await installPackages()
   const schema = `generator client {
   provider = "prisma-client-js"
   output   = ${JSON.stringify(prismaClientPath(name))}
@@ -85,21 +83,25 @@ datasource db {
 }
 ${models}`
   await once(`prisma-${name}`, schema, () => {
-    const path = join(folder, 'build', `${name}.prisma`)
+    // Prisma looks for its client package from the folder of the schema.
+    const path = join(previousModules, `.${name}.prisma`)
     writeFileSync(path, schema)
     // `generate` does not run the schema engine, but would download it.
     const env = { PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' }
-    const cli = join(modules, 'prisma/build/index.js')
-    return run(process.execPath, [cli, 'generate', '--schema', path], env)
+    const cli = join(previousModules, 'prisma/build/index.js')
+    return run(process.execPath, [cli, 'generate', '--schema', path], env, dirname(previousModules))
   })
 }
 
 /** From source, with the headers of this Node, so that nothing is downloaded. */
-function buildSqlite() {
-  return run('npm', ['rebuild', 'better-sqlite3', 'sqlite3'], {
+async function buildSqlite() {
+  const env = {
     npm_config_nodedir: dirname(dirname(process.execPath)),
     npm_config_build_from_source: 'true',
     CFLAGS: '-O0',
     CXXFLAGS: '-O0',
-  })
+  }
+  // better-sqlite3 has its binaries in the package from version 13.
+  await run('npm', ['rebuild', 'sqlite3'], env)
+  await run('npm', ['rebuild', 'better-sqlite3', 'sqlite3'], env, dirname(previousModules))
 }

@@ -1,14 +1,17 @@
 /**
- * Jobs and workflows in the transactions of three ORMs on Postgres. `jobs.long.test.ts` and `newest.long.test.ts` have all ORMs
- * and releases, on every database.
+ * Jobs and workflows in the transactions of three ORMs on Postgres. `jobs.long.test.ts` has all ORMs and releases,
+ * on every database.
  */
 import { describe } from 'vitest'
 import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { kyselys } from './clients.mjs'
 import { jobCases } from './job-cases.ts'
-import { orms } from './orms.mjs'
+import { ormsOn } from './orms.mjs'
 import { places } from './places.ts'
 
 engineSuiteWith(describe)('postgres', 'jobs in the transactions of ORMs on Postgres', () => {
-  jobCases('postgres', places.postgres, { Prisma: orms.Prisma, TypeORM: orms.TypeORM, ...kyselys })
+  const chosen = Object.entries(ormsOn('postgres')).filter(([name]) =>
+    /^(Prisma .|TypeORM)$/.test(name),
+  )
+  jobCases('postgres', places.postgres, { ...Object.fromEntries(chosen), ...kyselys })
 })

@@ -1,22 +1,18 @@
 /**
- * Jobs and workflows in the transactions of every client and ORM that runs on Node 20, in two releases, on every database.
+ * Jobs and workflows in the transactions of every client and ORM, in two major lines, on every database.
  */
-import { beforeAll, describe } from 'vitest'
+import { describe } from 'vitest'
 import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { clients } from './clients.mjs'
-import { installSet } from './install.mjs'
 import { jobCases, synchronousCases } from './job-cases.ts'
-import { fromSet, orms } from './orms.mjs'
+import { fromPrevious, orms, ormsOn } from './orms.mjs'
 import { places } from './places.ts'
 
-beforeAll(() => installSet('previous'), 900_000)
-
-/** The releases of Prisma and MikroORM in `orms` are already the ones before the newest. */
-const { Prisma: _, MikroORM: __, ...others } = orms
+const { 'Prisma 7': _, ...others } = orms
 const allOn = (dialect) => ({
-  ...orms,
+  ...ormsOn(dialect),
   ...clients[dialect],
-  ...fromSet('previous', { ...others, ...clients[dialect] }),
+  ...fromPrevious({ ...others, ...clients[dialect] }),
 })
 
 for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {

@@ -97,7 +97,7 @@ async function underKills(orm, dialect, place, grants = []): Promise<void> {
 
 engineSuite(['postgres', 'pgbouncer'], 'Prisma on Postgres behind PgBouncer', () => {
   test('OB-1: no message is lost or doubled', { timeout: 900_000 }, async () => {
-    await underKills('Prisma', 'postgres', await hostedPostgres())
+    await underKills('Prisma 7', 'postgres', await hostedPostgres())
   })
 })
 

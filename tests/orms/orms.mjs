@@ -7,17 +7,17 @@ import { prismaClientPath } from './install.mjs'
 
 export const requireIn = (set = '.') => createRequire(new URL(`${set}/`, import.meta.url))
 
-/** The same clients, in the releases of `newest` or `previous`. */
-export const fromSet = (set, clients) =>
+/** The same clients, in the major line before the latest. */
+export const fromPrevious = (clients) =>
   Object.fromEntries(
     Object.entries(clients).map(([name, open]) => [
-      `${name} (${set})`,
-      (place, max) => open({ ...place, set }, max),
+      `${name} (previous)`,
+      (place, max) => open({ ...place, set: 'previous' }, max),
     ]),
   )
 
-function prisma({ dialect, url, set }, max) {
-  const require = requireIn(set)
+function prisma7({ dialect, url }, max) {
+  const require = requireIn('previous')
   const adapter = {
     postgres: () => new (require('@prisma/adapter-pg').PrismaPg)({ connectionString: url, max }),
     mysql() {
@@ -179,9 +179,8 @@ async function mikroOrm({ dialect, url, set }, max) {
   }
 }
 
-/** Prisma 8 has a stable release only for Postgres. */
-export function prisma8({ url, set }, max) {
-  const require = requireIn(set)
+function prisma8({ url }, max) {
+  const require = requireIn()
   const {
     defineContract,
     postgres15,
@@ -206,8 +205,9 @@ export function prisma8({ url, set }, max) {
   }
 }
 
+/** Those that work on every database. */
 export const orms = {
-  Prisma: prisma,
+  'Prisma 7': prisma7,
   TypeORM: typeorm,
   'TypeORM with a QueryRunner': typeormQueryRunner,
   Knex: knex,
@@ -215,5 +215,11 @@ export const orms = {
   Sequelize: sequelize,
   MikroORM: mikroOrm,
 }
+
+/** Prisma 8 has a stable release only for Postgres. */
+export const ormsOn = (dialect) => ({
+  ...orms,
+  ...(dialect === 'postgres' && { 'Prisma 8': prisma8 }),
+})
 
 export const itemsTable = 'CREATE TABLE items (id VARCHAR(100) PRIMARY KEY, units INT NOT NULL)'

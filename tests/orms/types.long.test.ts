@@ -8,17 +8,16 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { expect, test } from 'vitest'
 import { samples } from '../docs/samples.ts'
-import { folder, installOrms, installSet } from './install.mjs'
+import { folder, installOrms } from './install.mjs'
 
 const given = `declare global {
   const node: import('holdfast').HoldfastNode
-  const prisma: import('../../node_modules/.prisma-clients/postgres/index.js').PrismaClient
+  const prisma: import('../../previous/node_modules/.prisma-clients/postgres/index.js').PrismaClient
 }
 export {}`
 
 test('the transactions of the ORMs are accepted without casts', async () => {
   await installOrms('postgres')
-  await installSet('newest')
   const blocks = samples().filter(({ testedBy }) => testedBy === 'tests/orms/types.long.test.ts')
   expect(blocks.length).toBeGreaterThan(0)
   const guide = join(folder, 'build', 'guide')

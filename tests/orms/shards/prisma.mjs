@@ -45,7 +45,7 @@ model Note {
 
 export async function open({ dialect, url, pool }) {
   await generatePrismaClient(`shop-${dialect}`, dialect, models)
-  const require = requireIn()
+  const require = requireIn('previous')
   const adapter =
     dialect === 'postgres'
       ? new (require('@prisma/adapter-pg').PrismaPg)(pool ?? url)

@@ -1,6 +1,5 @@
 /** Each ORM takes the pool of shards without a cast. */
-import { PrismaMariaDb } from '@prisma/adapter-mariadb'
-import { PrismaPg } from '@prisma/adapter-pg'
+
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { holdfast } from 'holdfast'
@@ -11,6 +10,8 @@ import knex from 'knex'
 import { MysqlDialect, PostgresDialect } from 'kysely'
 import { Sequelize } from 'sequelize'
 import { DataSource } from 'typeorm'
+import { PrismaMariaDb } from '../previous/node_modules/@prisma/adapter-mariadb/dist/index.js'
+import { PrismaPg } from '../previous/node_modules/@prisma/adapter-pg/dist/index.js'
 
 const node = holdfast({ namespace: 'shop' })
 const options = { placement: byHash({ buckets: 8 }), tables: { users: 'id' } }

@@ -18,7 +18,11 @@ import type { Kysely } from 'kysely'
 import type { TransactionOrKnex } from 'objection'
 import type { Sequelize, Transaction as SequelizeTransaction } from 'sequelize'
 import type { DataSource, EntityManager, QueryRunner } from 'typeorm'
-import type { Prisma, PrismaClient } from '../node_modules/.prisma-clients/postgres/index.js'
+import type { EntityManager as SqlManager6 } from '../previous/node_modules/@mikro-orm/postgresql/index.js'
+import type {
+  Prisma,
+  PrismaClient,
+} from '../previous/node_modules/.prisma-clients/postgres/index.js'
 
 declare const node: HoldfastNode
 declare const held: Held
@@ -35,6 +39,7 @@ export function joins(
     | SequelizeTransaction
     | CoreManager
     | SqlManager
+    | SqlManager6
     | typeof hooked,
 ): [
   Promise<void>,
@@ -58,7 +63,7 @@ declare const prisma: PrismaClient
 declare const dataSource: DataSource
 declare const knex: Knex
 declare const sequelize: Sequelize
-declare const em: SqlManager
+declare const em: SqlManager6
 declare const kysely: Kysely<{ items: { id: string } }>
 declare const drizzle: NodePgDatabase
 const isolation = 'serializable'

@@ -62,7 +62,7 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       async (name) => {
         const url = `${place.url}?application_name=shop`
         const given = setUp(place, {
-          open: () => clients.postgres[name]({ dialect, url, set: '.' }, 1),
+          open: () => clients.postgres[name]({ dialect, url, set: 'previous' }, 1),
         })
         const old = await given.acquire()
         const frozen = await given.freeze(old.fence)
@@ -73,14 +73,15 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
     test.each(['postgres.js', 'Drizzle over postgres.js'])(
       '%s 3 sends no more of a fenced transaction after its session has ended',
       async (name) => {
-        const loaded = requireIn('.')('postgres')
+        const loaded = requireIn('previous')('postgres')
         let onclose: (id: number) => void
         const closed = new Promise((resolve) => {
           onclose = resolve
         })
         const sql = (loaded.default ?? loaded)(place.url, { max: 1, onclose })
         onTestFinished(() => sql.end({ timeout: 0 }))
-        const drizzle = () => requireIn('.')('drizzle-orm/postgres-js').drizzle({ client: sql })
+        const drizzle = () =>
+          requireIn('previous')('drizzle-orm/postgres-js').drizzle({ client: sql })
         const held = await setUp(place).acquire()
         let rest: Promise<PromiseSettledResult<unknown>[]>
         async function stall(tx, send, nested) {

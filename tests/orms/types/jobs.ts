@@ -1,5 +1,5 @@
 /**
- * Compiled by `types.long.test.ts`: the types of the newest ORMs are accepted without casts.
+ * Compiled by `types.long.test.ts`: `ormDatabase` gives `beginIn` the transactions of each ORM, with their own types.
  */
 import type { EntityManager } from '@mikro-orm/postgresql'
 import { defineContract, postgres15, postgresDriver } from '@prisma/orm-postgres/contract-builder'
