@@ -97,8 +97,8 @@ export const packagesOf = {
   'src/core/runtime/framing/': /^@bufbuild\/protobuf\/wire$/,
   'src/core/runtime/ipv6.ts': /^ipaddr\.js$/,
   'src/core/runtime/dns/': /^dns-packet$/,
-  'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
   'src/core/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // the comments at their imports
+  'src/drivers/kafka/compression/': /^hysnappy$/, // src/drivers/kafka/README.md
   'src/features/messaging/webhook/': /^(standardwebhooks|ipaddr\.js)$/, // docs/internals/design/messaging.md
   'src/features/services/api-endpoints/': /^@(connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/core/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md

@@ -64,11 +64,6 @@ interface Admin extends PlatformaticClient {
   incrementalAlterConfigs(options: object): Promise<unknown>
 }
 
-interface Codec {
-  readonly available: boolean
-  decompressSync(data: Buffer): Buffer
-}
-
 export interface RecordBatch {
   attributes: number
   firstOffset: bigint
@@ -94,21 +89,22 @@ export interface FetchedPartition {
 
 export interface Platformatic {
   Admin: new (options: object) => Admin
-  compressionsAlgorithms: Record<'snappy' | 'zstd', Codec>
+  compressionsAlgorithms: { snappy: { decompressSync(data: Buffer): Buffer } }
   /** The method of a client that picks the version of a request. */
   kGetApi: symbol
-  /** Every call of the library that returns a promise begins with this. */
-  createPromisifiedCallback?(): unknown
   fetchV12: Request<{ responses: { partitions: FetchedPartition[] }[] }>
   listOffsetsV5: Request<{ topics: [{ partitions: { partitionIndex: number; offset: bigint }[] }] }>
 }
 
 const name = '@platformatic/kafka' // in a variable: it has WebAssembly and native files, so bundlers must leave it external
+const requestsName = `${name}/apis`
 
 export async function loadPlatformatic(): Promise<Platformatic> {
   const library = await importLibrary()
   requireUsableLibrary(library)
-  return library
+  // The main entry point of 2.20 warns if a request is taken from it. Version 1.35 has no other.
+  const requests = await import(/* webpackIgnore: true */ requestsName).catch(() => ({}))
+  return { ...library, ...requests }
 }
 
 /** The package does not export its version, so this goes by what it has. @throws {ConfigurationError} */
@@ -116,14 +112,6 @@ export function requireUsableLibrary(library: Platformatic): void {
   const subject = `the package "${name}"`
   if (!('connections' in Object(library.Admin?.prototype))) {
     throw tooOldError({ subject, found: 'does not expose its connections', versionMin: '1.35' })
-  }
-  try {
-    library.createPromisifiedCallback?.()
-  } catch (cause) {
-    throw new ConfigurationError(
-      `${subject} does not run on this version of Node; expected Node 22.22 or newer for its version 2: upgrade Node, or run "npm install ${name}@1"`,
-      { cause },
-    )
   }
 }
 

@@ -4,6 +4,7 @@ import { kafkaError } from '../../../src/drivers/kafka/client.ts'
 import { loadDecoders } from '../../../src/drivers/kafka/compression/decoders.ts'
 import { kafka } from '../../../src/drivers/kafka/driver.ts'
 import { kafkaNames } from '../../../src/drivers/kafka/names.ts'
+import { loadPlatformatic } from '../../../src/drivers/kafka/platformatic-api.ts'
 import { createLazyClient } from '../../../src/drivers/kafka/platformatic-client.ts'
 import { javaPartition } from '../../../src/drivers/kafka/producer/partitioner.ts'
 import { readAhead } from '../../../src/drivers/kafka/reading/read-ahead.ts'
@@ -85,6 +86,18 @@ test('an LZ4 frame with a size, checksums and linked blocks is read, and every c
   expect(lz4(frame).toString()).toBe(`${'ab'.repeat(138)}ac`)
   for (let length = 0; length < frame.length; length++)
     expect(() => lz4(frame.subarray(0, length))).toThrow(RangeError)
+})
+
+test('zstd is read in several frames, and a cut is an error', async () => {
+  const { zstd } = await loadDecoders()
+  const frame = hex('28b52ffd 20 02 110000 6162') // one raw block
+  expect(zstd(Buffer.concat([frame, frame])).toString()).toBe('abab')
+  expect(() => zstd(frame.subarray(0, -1))).toThrow()
+})
+
+test('the requests of @platformatic/kafka are not those of its deprecated exports', async () => {
+  const { fetchV12 } = await loadPlatformatic()
+  expect(fetchV12).toBe((await import('@platformatic/kafka/apis')).fetchV12)
 })
 
 test('the rest of a fetch serves the next pages once, for ten seconds', () => {

@@ -1,6 +1,7 @@
 /**
  * Decoders for the compression of record batches, in the forms that Kafka's producers and brokers write.
  */
+import { zstdDecompressSync } from 'node:zlib'
 import { decodeLz4Frame } from './lz4-frame.ts'
 
 export type Decoder = (compressed: Buffer) => Buffer
@@ -38,10 +39,7 @@ function snappyLength(block: Buffer): number {
 }
 
 export async function loadDecoders(): Promise<Decoders> {
-  const [{ snappyUncompressor }, { decompress }] = await Promise.all([
-    import('hysnappy'),
-    import('fzstd'),
-  ])
+  const { snappyUncompressor } = await import('hysnappy')
   let uncompress: ReturnType<typeof snappyUncompressor> | undefined
   return {
     snappy(data) {
@@ -52,9 +50,6 @@ export async function loadDecoders(): Promise<Decoders> {
       )
     },
     lz4: decodeLz4Frame,
-    zstd(data) {
-      const { buffer, byteOffset, byteLength } = decompress(data)
-      return Buffer.from(buffer, byteOffset, byteLength)
-    },
+    zstd: (data) => zstdDecompressSync(data),
   }
 }

@@ -10,14 +10,9 @@ interface KafkaJsModule {
   readonly CompressionCodecs: Record<number, () => object>
 }
 
-/** Version 1.35 reads only bare Snappy blocks, and takes zstd from Node, which has it since 22.15. */
-export async function addPlatformaticDecoders({
-  compressionsAlgorithms,
-}: Platformatic): Promise<void> {
-  const decoders = await loadDecoders()
-  const { snappy, zstd } = compressionsAlgorithms
-  snappy.decompressSync = decoders.snappy
-  if (!zstd.available) zstd.decompressSync = decoders.zstd
+/** Version 1.35 reads only bare Snappy blocks. */
+export async function addPlatformaticDecoders(library: Platformatic): Promise<void> {
+  library.compressionsAlgorithms.snappy.decompressSync = (await loadDecoders()).snappy
 }
 
 /** KafkaJS has only gzip. Codecs that the user has registered stay. */

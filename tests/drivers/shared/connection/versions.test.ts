@@ -14,12 +14,6 @@ const method = async (): Promise<void> => {}
 const redis3 = { duplicate: method, subscribe: method, eval: method, send_command: method } as never
 const fence = { key: 'fence', token: 1n }
 
-class Kafka2Admin {
-  get connections(): object {
-    return {}
-  }
-}
-
 async function useQueues(queues: Driver<'queues'>): Promise<void> {
   const node = holdfast({ namespace: 'shop', queues, observe: [] })
   try {
@@ -50,16 +44,6 @@ it.each<[string, () => unknown, RegExp]>([
     '@platformatic/kafka 1.33',
     () => requireUsableLibrary({ Admin: class {} } as never),
     /@platformatic\/kafka.* 1\.35 or newer/,
-  ],
-  [
-    '@platformatic/kafka 2 on Node 20',
-    () => {
-      const createPromisifiedCallback = () => {
-        throw new TypeError('Promise.withResolvers is not a function')
-      }
-      requireUsableLibrary({ Admin: Kafka2Admin, createPromisifiedCallback } as never)
-    },
-    /@platformatic\/kafka.* Node 22\.22 or newer/,
   ],
   [
     'NATS 2.8',
