@@ -6,7 +6,8 @@ import { pathToFileURL } from 'node:url'
 /** @param name such as `drivers/redis`, or empty for `holdfast` itself. */
 export function entryPoint(build, name) {
   const current = join(build, 'dist/api', `${name}.js`)
-  return existsSync(current) ? current : join(build, 'dist', name, 'index.js')
+  const released = ['dist', 'dist/adapters'].map((folder) => join(build, folder, name, 'index.js'))
+  return [current, ...released].find(existsSync) ?? current
 }
 
 export const importEntry = (build, name) => import(pathToFileURL(entryPoint(build, name)).href)

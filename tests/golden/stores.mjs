@@ -46,6 +46,16 @@ export function builtRelease(commit) {
   return folder
 }
 
+/**
+ * The environment for a process that runs only this build. Searches of 0.6 and earlier fail on SQLite 3.54, so such a release
+ * gets the SQLite that it came with. Unlike an argument of `node`, `NODE_OPTIONS` also reaches the release's threads.
+ */
+export function environmentOf(build) {
+  if (!fs.existsSync(join(build, 'node_modules/@photostructure/sqlite'))) return process.env
+  const preload = new URL(`packaged-sqlite.mjs?${new URLSearchParams({ build })}`, import.meta.url)
+  return { ...process.env, NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --import=${preload}` }
+}
+
 /** A new, empty store. `address` is what `program/` takes. */
 export async function newStore(engine) {
   // `program/` has dozens of nodes, each with connections of its own.
@@ -109,7 +119,8 @@ export async function runProgram(build, mode, store, request = {}) {
   fs.writeFileSync(file, JSON.stringify({ engine, address, ...request }))
   const args = [join(folder, 'main.mjs'), mode, file]
   try {
-    return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout)
+    const env = environmentOf(build)
+    return JSON.parse((await promisify(execFile)(process.execPath, args, { env })).stdout)
   } catch (error) {
     throw new Error(`${mode} on ${engine} failed:\n${error.stderr ?? error}`)
   } finally {

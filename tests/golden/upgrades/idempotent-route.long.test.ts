@@ -18,7 +18,7 @@ async function newRoute() {
     const node = load('').holdfast({ namespace: 'web', otherwise, observe: [] })
     onTestFinished(() => node.stop())
     const charges = load('transactions').idempotency(node, 'charges', { ttlMs: 60_000 })
-    const app = new Hono().post(load('adapters/hono').idempotent(charges), async (c) => {
+    const app = new Hono().post(load('hono').idempotent(charges), async (c) => {
       runs += 1
       await whileRunning()
       return c.text(`run ${runs}`)

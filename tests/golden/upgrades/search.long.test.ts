@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { root } from '../../docs/samples.ts'
 import { importOfEntries } from '../entry-point.mjs'
-import { builtRelease, previousRelease, releases } from '../stores.mjs'
+import { builtRelease, environmentOf, previousRelease, releases } from '../stores.mjs'
 
 /** Each step opens the index, or uses the handle that its release has open. It prints what the last step's release finds. */
 const program = `
@@ -43,9 +43,11 @@ it('an index that later releases continue ranks as one that 0.2 wrote alone', {
   }
   function run(file: string, steps: readonly unknown[][]): unknown[][] {
     const given = JSON.stringify([join(folder, file), builds, steps])
-    return JSON.parse(
-      String(execFileSync(process.execPath, ['--input-type=module', '-e', program, given])),
-    )
+    const used = [...new Set(steps.map(([release]) => builds[release]))]
+    // Releases in one process must share one SQLite library.
+    const env = used.length === 1 ? environmentOf(used[0]) : process.env
+    const args = ['--input-type=module', '-e', program, given]
+    return JSON.parse(execFileSync(process.execPath, args, { env, encoding: 'utf8' }))
   }
   const together = [
     ['new', 'changed', 20, 80],

@@ -4,7 +4,6 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
 import { createPool } from 'mysql2/promise'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { searchIndex } from '../../../../src/api/data.ts'
@@ -55,7 +54,7 @@ for await (const line of createInterface(process.stdin))
   console.log(JSON.stringify(await Promise.all(JSON.parse(line).map(([call, ...given]) => index[call](...given)))))`
 
 function startProcess(settings) {
-  const given = JSON.stringify({ build: pathToFileURL(root), ...settings })
+  const given = JSON.stringify({ build: root, ...settings })
   const child = spawn(process.execPath, ['--input-type=module', '-e', program, given], {
     cwd: root,
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -154,7 +153,7 @@ for (const [engine, { start, driver }] of Object.entries(engines)) {
     it('loses no write of the previous release during and after a rebuild, and that sees the new writes', {
       timeout: 900_000,
     }, async () => {
-      const build = pathToFileURL(builtRelease(previousRelease))
+      const build = builtRelease(previousRelease)
       const old = startProcess({
         build,
         engine,
