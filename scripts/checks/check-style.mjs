@@ -150,6 +150,25 @@ function spreadProblems(path) {
   return problems
 }
 
+/** Tests are not type-checked, and a test that drops the promise of a property passes whatever the property finds. */
+function propertyProblems(path) {
+  if (!read(path).includes("from 'fast-check'")) return []
+  const file = parse(path)
+  const problems = []
+  const callsTo = (pattern, node) =>
+    ts.isCallExpression(node) && pattern.test(node.expression.getText())
+  const visit = (node) => {
+    const isRun = callsTo(/^(fc\s*\.)?(assert|sample)$/, node)
+    if (isRun && !ts.isAwaitExpression(node.parent) && !callsTo(/^expect$/, node.parent)) {
+      const { line } = file.getLineAndCharacterOfPosition(node.getStart())
+      problems.push(`${path}:${line + 1}: await this call of fast-check`)
+    }
+    ts.forEachChild(node, visit)
+  }
+  visit(file)
+  return problems
+}
+
 function openingProblems(path) {
   if (/^src\/api\/|\/index\.tsx?$/.test(path)) return []
   return /^(#!.*\n)?\/\*\*/.test(read(path))
@@ -165,5 +184,6 @@ finish('style', [
   ...sources.flatMap(lineProblems),
   ...sources.flatMap(sizeProblems),
   ...codeFiles('src', 'examples', 'tests', 'scripts', 'bench').flatMap(spreadProblems),
+  ...sources.flatMap(propertyProblems),
   ...production.flatMap(openingProblems),
 ])

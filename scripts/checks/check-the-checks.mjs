@@ -140,6 +140,12 @@ const plants = [
     'export const sizes = [...[1, 2], 3]\n',
     'not a spread literal',
   ],
+  [
+    'check-style.mjs',
+    'tests/core/planted.ts',
+    "import * as fc from 'fast-check'\nfc.assert(fc.property(fc.nat(), () => false))\n",
+    'await this call',
+  ],
 ]
 
 const faults = plants.map(([script, name, content, expected], index) => {

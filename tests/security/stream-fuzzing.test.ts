@@ -202,15 +202,19 @@ fuzz("replies of etcd's JSON gateway", {
 
 it('SC-9: a reply of etcd with a part of another type is read or refused, whatever length it claims', async () => {
   const fraction = fc.noBias(fc.nat(999)).map((count) => count / 1_000)
-  const property = fc.property(transaction, fraction, fraction, (good, ...fractions) => {
-    const damage = damagedJson(JSON.stringify(good), () => fractions.pop())
-    try {
-      const result = readReply(parseTransactionResult, JSON.parse(damage || '{}'))
-      expect(serialize(result).length).toBeLessThan(10_000)
-    } catch (error) {
-      if (!isHoldfastError(error)) throw error
-    }
-  })
+  const property = fc.property(
+    transaction,
+    fc.tuple(fraction, fraction),
+    (good, [...fractions]) => {
+      const damage = damagedJson(JSON.stringify(good), () => fractions.pop())
+      try {
+        const result = readReply(parseTransactionResult, JSON.parse(damage || '{}'))
+        expect(serialize(result).length).toBeLessThan(10_000)
+      } catch (error) {
+        if (!isHoldfastError(error)) throw error
+      }
+    },
+  )
   await fc.assert(property, fuzzRuns(300))
 })
 
