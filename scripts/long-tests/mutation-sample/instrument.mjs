@@ -11,8 +11,8 @@ import { transformSync } from 'rolldown/utils'
 import { rewriteSqlImports } from '../../build/transpile.mjs'
 import { root } from '../../sources.mjs'
 
-/** Version 10 needs Node 22. */
-const stryker = { name: '@stryker-mutator/instrumenter', version: '9.6.1' }
+/** Pinned, because another version may generate other mutants, and a seed would then draw another sample. */
+const stryker = { name: '@stryker-mutator/instrumenter', version: '10.3.0' }
 
 /** Replaces Stryker's switch, which activates only one mutant and records no coverage of child processes. */
 const mutantSwitch = `import { appendFileSync } from 'node:fs'
@@ -71,7 +71,7 @@ function writeInstrumented(copy, { name, content }, ids) {
   writeFileSync(join(copy, name.replace(/^src(.*)ts$/, 'dist$1js')), rewriteSqlImports(code))
 }
 
-/** Lets `test-setup.mjs` end a simulation. */
+/** Lets `test-runner.mjs` end a simulation. */
 function addEventLimit(copy) {
   const path = join(copy, 'src/testing/simulator/run.ts')
   const check = 'events.eventCount() > options.eventsMax'

@@ -50,7 +50,7 @@ function markCaught(mutant, caughtBy) {
 /** They are left to the second pass. */
 const slowMutants = new Set()
 
-/** The first pass switches mutants inside one worker; see `test-setup.mjs`. */
+/** The first pass switches mutants inside one worker; see `test-runner.mjs`. */
 async function screen({ file, testIds }, singly = false) {
   if (testIds?.length === 0) return
   const candidates = surviving(state.mutants).filter((one) => !slowMutants.has(one))

@@ -10,9 +10,9 @@ import { createVitest } from 'vitest/node'
 import { serverSettings } from '../../../tests/features/sharding/pool/server-settings.mjs'
 
 const config = `import config from './vitest.config.ts'
-config.test.globalSetup = []
+Object.assign(config.test, { globalSetup: [], fsModuleCache: false })
 for (const { test } of config.test.projects) {
-  Object.assign(test, { maxWorkers: 1, testTimeout: 120_000, provide: { testTimeout: 120_000 }, setupFiles: [...test.setupFiles, 'mutant-setup.mjs'] })
+  Object.assign(test, { maxWorkers: 1, testTimeout: 120_000, provide: { testTimeout: 120_000 }, runner: './mutant-runner.mjs' })
 }
 export default config`
 
@@ -52,12 +52,12 @@ function failureOf({ testModules, unhandledErrors }, tests, log) {
 export async function startRunner(copy, { engines, waitMsMax = Infinity }) {
   const logPath = join(copy, 'mutants.log')
   writeFileSync(join(copy, 'mutant.config.mjs'), config)
-  copyFileSync(new URL('test-setup.mjs', import.meta.url), join(copy, 'mutant-setup.mjs'))
+  copyFileSync(new URL('test-runner.mjs', import.meta.url), join(copy, 'mutant-runner.mjs'))
   process.chdir(copy)
   process.env.HOLDFAST_TEST_ENGINES ??= engines
   // `built-modules.ts` then gives the tests the modules of `dist`, which each new process loads much faster.
   process.argv.push('run')
-  const vitest = await createVitest('test', {
+  const vitest = await createVitest({
     config: 'mutant.config.mjs',
     project: ['unit', 'simulations', 'live'],
     watch: false,

@@ -6,8 +6,7 @@
 import { appendFileSync } from 'node:fs'
 import { cpuUsage, env } from 'node:process'
 import { Worker } from 'node:worker_threads'
-import { getFn, setFn } from '@vitest/runner'
-import { beforeEach } from 'vitest'
+import { TestRunner } from 'vitest'
 
 const watchdog = new Worker(
   `const cpuMs = () => process.cpuUsage().user / 1000
@@ -78,11 +77,17 @@ async function screen(body) {
     await bisect(ids)
 }
 
-beforeEach(({ task }) => {
-  watchdog.postMessage(40_000)
-  globalThis.reachedMutants?.clear()
-  log(`test ${task.id}`)
-  if (env.HOLDFAST_MUTANT_CANDIDATES === '') return
-  const body = getFn(task)
-  setFn(task, () => screen(body))
-})
+// biome-ignore lint/style/noDefaultExport: Vitest loads a runner by its default export
+export default class MutantRunner extends TestRunner {
+  onBeforeTryTask(task, options) {
+    watchdog.postMessage(40_000)
+    globalThis.reachedMutants?.clear()
+    log(`test ${task.id}`)
+    return super.onBeforeTryTask(task, options)
+  }
+
+  runTask(task) {
+    const body = TestRunner.getTestFn(task)
+    return env.HOLDFAST_MUTANT_CANDIDATES === '' ? body() : screen(body)
+  }
+}
