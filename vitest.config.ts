@@ -8,8 +8,8 @@ const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, 
 
 /**
  * `unit` needs no server and waits for no clock (`npm test`). `simulations` has the simulated scenarios over a few seeds, and
- * `trials` the same over many. `live` and `long` use real engines and real processes. The build runs first, because a worker
- * thread on Node 20 loads JavaScript only.
+ * `trials` the same over many. `live` and `long` use real engines and real processes. The build runs first, because
+ * the tests load its modules.
  */
 const elsewhere = ['**/node_modules/**', 'dist/**', 'build/**']
 
@@ -100,7 +100,6 @@ const config: ViteUserConfig = defineConfig({
     sequence: { sequencer: SlowestFirst },
     projects: [
       {
-        extends: true,
         plugins: [builtModules()],
         test: {
           name: 'unit',
@@ -110,7 +109,6 @@ const config: ViteUserConfig = defineConfig({
         },
       },
       {
-        extends: true,
         plugins: [builtModules()],
         test: {
           name: 'simulations',
@@ -127,7 +125,6 @@ const config: ViteUserConfig = defineConfig({
         },
       },
       {
-        extends: true,
         plugins: [builtModules()],
         test: {
           name: 'trials',
@@ -139,7 +136,6 @@ const config: ViteUserConfig = defineConfig({
         },
       },
       {
-        extends: true,
         plugins: [builtModules()],
         test: {
           name: 'live',
@@ -150,7 +146,6 @@ const config: ViteUserConfig = defineConfig({
         },
       },
       {
-        extends: true,
         plugins: [builtModules()],
         test: {
           name: 'long',

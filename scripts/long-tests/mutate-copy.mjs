@@ -38,6 +38,8 @@ export default {
     // Only when asked for by name: they start real servers.
     exclude: ['**/node_modules/**', process.argv.some((word) => word.includes('.live.')) ? '' : '**/*.live.test.ts'],
     testTimeout: 900_000,
+    // By default it is in node_modules, which outlives this copy.
+    fsModuleCachePath: '.cache/modules',
   },
 }
 `

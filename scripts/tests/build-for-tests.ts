@@ -1,6 +1,6 @@
 /**
- * Builds before the tests when a source is newer than the build: a worker thread on Node 20 loads
- * JavaScript only, and tests of whole processes start what a user would start.
+ * Builds before the tests when a source is newer than the build. The tests load its modules, and tests of whole processes start
+ * what a user would start.
  */
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

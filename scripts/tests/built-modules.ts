@@ -17,9 +17,9 @@ const importedByBuild = /sql-engines\/(functions|sums)\.mjs$/
 
 /** The release gate selects suites by their engines, with this wrapper of the test kit. */
 const engineSuites = join(root, 'scripts/long-tests/plan/engine-suites.mjs')
+const isInGate = (): boolean => process.env.HOLDFAST_OMITTED_ENGINES !== undefined
 const isWrapped = (path: string): boolean =>
-  process.env.HOLDFAST_OMITTED_ENGINES !== undefined &&
-  /^(api.testing.engines|testing.engines.engine-suite)\.ts$/.test(path)
+  isInGate() && /^(api.testing.engines|testing.engines.engine-suite)\.ts$/.test(path)
 
 export function builtModules(): Plugin {
   return {
@@ -28,6 +28,9 @@ export function builtModules(): Plugin {
     // Watch mode must see each edit, and builds only once.
     apply: () => process.argv.includes('run'),
     config: () => ({ test: { server: { deps: { external: [/\/dist\//, importedByBuild] } } } }),
+    // Vitest's cache on disk keeps the resolved imports of each module.
+    configureVitest: ({ defineCacheKeyGenerator }) =>
+      defineCacheKeyGenerator(() => `in gate: ${isInGate()}`),
     resolveId(specifier, importer) {
       if (importer === undefined || !specifier.endsWith('.ts')) return undefined
       const path = relative(join(root, 'src'), resolve(dirname(importer), specifier))

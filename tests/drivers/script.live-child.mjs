@@ -1,5 +1,5 @@
 // A user's script on one driver. It never stops its node, unless the action says so. The plan is JSON in `PLAN`.
-import { register } from 'node:module'
+import { registerHooks } from 'node:module'
 import { inspect } from 'node:util'
 
 const {
@@ -13,11 +13,12 @@ const {
 } = JSON.parse(process.env.PLAN)
 
 // Packages that count as not installed.
-const hook = `export function resolve(name, context, next) {
-  if (${JSON.stringify(hidden)}.includes(name)) throw new Error('Cannot find package ' + name)
-  return next(name, context)
-}`
-if (hidden.length > 0) register(`data:text/javascript,${encodeURIComponent(hook)}`)
+registerHooks({
+  resolve(specifier, context, next) {
+    if (hidden.includes(specifier)) throw new Error(`Cannot find package ${specifier}`)
+    return next(specifier, context)
+  },
+})
 
 const { holdfast } = await import('holdfast')
 const { sqlite } = await import('holdfast/drivers/sqlite')

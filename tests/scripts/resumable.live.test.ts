@@ -184,6 +184,14 @@ engineSuiteWith(describe)(['redis', 'postgres'], 'a file that CI runs in part', 
       `import { builtModules } from ${JSON.stringify(resolve('scripts/tests/built-modules.ts'))}
     export default { plugins: [builtModules()] }`,
     )
+    // An ordinary run fills Vitest's cache with a module that imports the kit without the gate's wrapper.
+    const [file, ...parameters] = vitest('suites', '-t', 'is not').command
+    const env = {
+      ...process.env,
+      HOLDFAST_OMITTED_ENGINES: undefined,
+      HOLDFAST_STEP_REPORT: '/dev/null',
+    }
+    execFileSync(file, parameters, { env })
     const step = {
       ...vitest('suites', '-t', notInCi),
       environment: { HOLDFAST_CI_ENGINES: 'redis', HOLDFAST_OMITTED_ENGINES: 'pgbouncer' },

@@ -55,14 +55,12 @@ const onlyVolume = longTests(
 /** A helper that only exports the flag does not count. */
 const hasFullSize = /^(?!export const isFull).*(\bisFull\b|HOLDFAST_TEST_ENGINES)/m
 
-/** The steps share Vitest's cache of transformed sources. */
 const vitest = (project, ...parameters) =>
   node(
     'node_modules/vitest/vitest.mjs',
     'run',
     `--project=${project}`,
     ...reporterFlags,
-    '--experimental.fsModuleCache=true',
     ...parameters,
   )
 
