@@ -6,7 +6,6 @@ import { existsSync } from 'node:fs'
 import * as nodeModule from 'node:module'
 import { isAbsolute } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { getEnvironmentData } from 'node:worker_threads'
 import { ConfigurationError } from '../../../errors/errors.ts'
 
 // Only through this variable: webpack rewrites `new URL(…, import.meta.url)` and `createRequire(import.meta.url)`.
@@ -18,9 +17,6 @@ const packageUrl =
 
 const keepExternal: string =
   'keep the package "holdfast" external (esbuild: --external:holdfast) and install it next to the bundle'
-
-/** Under this key a bundled program passes `searchPaths()` to its worker threads. */
-export const searchPathsKey = 'holdfast.searchPaths'
 
 /** The path of a file below `dist`, also when the sources run. `undefined` if Holdfast was bundled. */
 export function packageFile(path: string): string | undefined {
@@ -38,10 +34,6 @@ export function requirePackageFile(path: string, purpose: string): string {
   )
 }
 
-export function isBundled(): boolean {
-  return packageUrl === undefined
-}
-
 /** Not `typeof __filename`, which webpack turns into "string" also in an ES module. */
 function commonJsFile(): string | undefined {
   try {
@@ -52,18 +44,16 @@ function commonJsFile(): string | undefined {
 }
 
 /** The files from which packages are resolved: this module, then the bundle that may contain it. */
-export function searchPaths(): string[] {
-  const inherited = getEnvironmentData(searchPathsKey)
+function searchPaths(): string[] {
   const candidates = [
     moduleUrl?.startsWith('file:') ? fileURLToPath(moduleUrl) : undefined,
     commonJsFile(),
     process.argv[1],
-    ...(Array.isArray(inherited) ? inherited : []),
   ]
-  return candidates.filter((path) => typeof path === 'string' && isAbsolute(path))
+  return candidates.filter((path) => path !== undefined).filter(isAbsolute)
 }
 
-/** Loads a built-in module or a native package at run time, out of the sight of bundlers. */
+/** Loads a package at run time, out of the sight of bundlers. */
 export function requireAtRunTime(name: string): unknown {
   const createRequire = Reflect.get(nodeModule, 'createRequire')
   const [first = process.execPath, ...others] = searchPaths()

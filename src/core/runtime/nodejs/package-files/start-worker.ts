@@ -2,9 +2,9 @@
  * Starts a worker thread on a program of the package: from its file or, in a bundled program, from its embedded copy.
  */
 import { basename } from 'node:path'
-import { setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads'
+import { Worker, type WorkerOptions } from 'node:worker_threads'
 import { embeddedWorkers } from './embedded-workers.ts'
-import { packageFile, requirePackageFile, searchPaths, searchPathsKey } from './location.ts'
+import { packageFile, requirePackageFile } from './location.ts'
 
 /** @param path below `dist`. */
 export function startWorker(path: string, options: WorkerOptions): Worker {
@@ -13,6 +13,5 @@ export function startWorker(path: string, options: WorkerOptions): Worker {
   if (joined !== undefined) return new Worker(joined, options)
   const script = packageFile(path) === undefined ? embeddedWorkers[path] : undefined
   if (script === undefined) return new Worker(requirePackageFile(path, 'a worker thread'), options)
-  setEnvironmentData(searchPathsKey, searchPaths())
   return new Worker(script, { ...options, eval: true })
 }

@@ -10,15 +10,9 @@ import { chmodSync, rmSync } from 'node:fs'
 import type { Server, Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { requireAtRunTime } from '../package-files/location.ts'
-
-let netModule: typeof import('node:net') | undefined
 
 /** Loaded on first use, like `node:crypto` below. A short program sends no notifications, and waits for this thread to start. */
-function net(): typeof import('node:net') {
-  netModule ??= requireAtRunTime('node:net') as typeof import('node:net')
-  return netModule
-}
+const net = () => process.getBuiltinModule('node:net')
 
 const versionLine = 'holdfast-hint 1'
 /** The most processes that are notified. Any others rely on polling. */
@@ -112,8 +106,7 @@ export function removeStaleAddress(address: string): void {
 }
 
 function newAddress(): string {
-  const { randomBytes } = requireAtRunTime('node:crypto') as typeof import('node:crypto')
-  const id = randomBytes(12).toString('hex')
+  const id = process.getBuiltinModule('node:crypto').randomBytes(12).toString('hex')
   return process.platform === 'win32'
     ? `\\\\.\\pipe\\holdfast-${id}`
     : join(tmpdir(), `holdfast-${id}.sock`)
