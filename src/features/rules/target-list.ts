@@ -17,9 +17,9 @@ export function listTargets(
 ): readonly RuleTarget[] {
   const drafts = new Map<string, Draft>()
   const draftOf = (target: string): Draft =>
-    getOrAdd(drafts, target, () => ({ settings: new Map(), processes: [] }))
+    drafts.getOrInsertComputed(target, () => ({ settings: new Map(), processes: [] }))
   const settingOf = (target: string, name: string) =>
-    getOrAdd(draftOf(target).settings, name, () => ({ codeValues: new Set<number>() }))
+    draftOf(target).settings.getOrInsertComputed(name, () => ({ codeValues: new Set<number>() }))
 
   for (const { process, atMs, targets } of reports.toSorted((a, b) =>
     compare(a.process, b.process),
@@ -57,13 +57,3 @@ export function listTargets(
 }
 
 const compare = (a: string, b: string): number => Number(a > b) - Number(a < b)
-
-function getOrAdd<Value>(
-  map: Map<string, Value>,
-  key: string,
-  create: () => NoInfer<Value>,
-): Value {
-  const value = map.get(key) ?? create()
-  map.set(key, value)
-  return value
-}

@@ -137,7 +137,6 @@ export class Scopes {
 
   close(): void {
     this.#hook.disable()
-    this.#storage.disable()
     this.#origin.emitDestroy()
     this.#testTimers.clear()
   }

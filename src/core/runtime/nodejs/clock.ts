@@ -105,7 +105,7 @@ export function nodeTimers(): NodeTimers {
       setImmediate(callback)
     },
     deferIsolated: (callback) => void origin.runInAsyncScope(setImmediate, undefined, callback),
-    // The inner resource keeps `enterWith` in `work` from changing the origin.
+    // Under `--no-async-context-frame`, the inner resource keeps `enterWith` in `work` from changing the origin.
     runIsolated: (work) =>
       origin.runInAsyncScope(() => {
         const scope = new AsyncResource('holdfast', { requireManualDestroy: true })
