@@ -1,22 +1,21 @@
 /**
- * The same seeds, the same worlds, on every engine we can get: this Node, the newer ones, and a browser.
+ * The same seeds, the same worlds, on three builds of V8: Node, Deno and Chromium.
  * Their traces must be the same to the last event.
  */
 import { execFile } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { dirname, extname, join, normalize } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { tools } from '../../package/toolchains.ts'
 import { openBrowser, openPage } from '../../tools/console/browser.ts'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const root = join(here, '../../..')
 const run = promisify(execFile)
-const newerNodes = ['22.23.3', '24.21.0']
 
 interface Traces {
   readonly found: Readonly<Record<string, Trace>>
@@ -34,30 +33,15 @@ interface Trace {
   readonly reached: Readonly<Record<string, number>>
 }
 
-let folder = ''
 let ours: Traces
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'holdfast-determinism-'))
-  const installed = install()
-  ours = await onNode(process.execPath)
-  await installed
+  ours = await tracesOf(process.execPath)
 })
-afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-async function onNode(executable: string): Promise<Traces> {
-  const { stdout } = await run(executable, [join(here, 'on-node.mjs')], { cwd: root })
+async function tracesOf(executable: string, ...flags: string[]): Promise<Traces> {
+  const { stdout } = await run(executable, [...flags, join(here, 'on-node.mjs')], { cwd: root })
   return JSON.parse(stdout)
-}
-
-/** Each Node as a package of the registry. */
-async function install(): Promise<void> {
-  const dependencies: Record<string, string> = {}
-  for (const version of newerNodes) {
-    dependencies[`node-${version}`] = `npm:node-${process.platform}-${process.arch}@${version}`
-  }
-  writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true, dependencies }))
-  await run('npm', ['install', '--no-audit', '--no-fund', '--ignore-scripts'], { cwd: folder })
 }
 
 it('the worlds do something: most seeds count, and none fails', () => {
@@ -83,8 +67,8 @@ it('the protocols go through what is hard for them', () => {
 })
 
 describe('G-14: a seed is the same run', () => {
-  it.each(newerNodes)('on Node %s', async (version) => {
-    const theirs = await onNode(join(folder, 'node_modules', `node-${version}`, 'bin/node'))
+  it('on Deno', async () => {
+    const theirs = await tracesOf(tools.deno(), 'run', '--allow-all', '--cached-only')
     expect(theirs.found).toEqual(ours.found)
     expect(theirs.careless).toEqual(ours.careless)
     expect(theirs.curious).not.toBe(ours.curious) // or the comparison would prove nothing

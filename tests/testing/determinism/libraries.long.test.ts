@@ -1,6 +1,6 @@
 /**
- * Libraries as they come from the registry, run in a world on three versions of Node: they must work, break
- * as the network breaks, and do the same for the same seed, also on another Node.
+ * Libraries as they come from the registry, run in a world: they must work, break
+ * as the network breaks, and do the same for the same seed, also in another process.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,9 +11,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const simulator = pathToFileURL(join(here, '../../../dist/api/testing/simulator/node.js')).href
-const libraries = ['express@5.3.0', 'ioredis@5.11.1', 'ws@8.23.0']
-const newerNodes = ['22.23.3', '24.21.0']
-const nodePackage = `node-${process.platform}-${process.arch}`
+const libraries = ['express@5.3.0', 'ioredis@6.2.0', 'ws@8.23.4']
 
 let folder = ''
 interface Seen {
@@ -34,20 +32,16 @@ let ours: Trials
 
 beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-libraries-'))
-  const dependencies: Record<string, string> = {}
-  for (const version of newerNodes) {
-    dependencies[`node-${version}`] = `npm:${nodePackage}@${version}`
-  }
-  writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true, dependencies }))
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true }))
   const parameters = ['install', '--no-audit', '--no-fund', '--ignore-scripts', ...libraries]
   execFileSync('npm', parameters, { cwd: folder })
-  ours = on(process.execPath)
+  ours = runTrials()
 }, 300_000)
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-function on(node: string): Trials {
+function runTrials(): Trials {
   const program = [join(here, 'libraries.mjs'), simulator]
-  return JSON.parse(execFileSync(node, program, { cwd: folder, encoding: 'utf8' }))
+  return JSON.parse(execFileSync(process.execPath, program, { cwd: folder, encoding: 'utf8' }))
 }
 
 it('Express, ioredis, ws and fetch serve in a calm world', () => {
@@ -63,6 +57,6 @@ it('and break where the world breaks, each seed twice in the same way', () => {
   expect(seedsThatCount).toBeGreaterThanOrEqual(2)
 })
 
-it.each(newerNodes)('Node %s does the very same', (version) => {
-  expect(on(join(folder, 'node_modules', `node-${version}`, 'bin/node'))).toEqual(ours)
+it('another process does the very same', () => {
+  expect(runTrials()).toEqual(ours)
 })

@@ -27,7 +27,7 @@ const runtime = nodeRuntime()
 const built = join(import.meta.dirname, '../../../../build/lease-holder')
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-// A process on Node 20 loads JavaScript only.
+// The child imports `.sql` files, which need the build.
 beforeAll(async () => {
   await build({
     config: false,
