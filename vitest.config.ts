@@ -115,7 +115,6 @@ const config: ViteUserConfig = defineConfig({
           include: simulations,
           exclude: [withRealTime, ...onlyInTrials, ...elsewhere],
           ...inVirtualTime,
-          setupFiles: [...inVirtualTime.setupFiles, 'scripts/tests/short-stacks.ts'],
           execArgv: [
             // Every core has a worker, so parallel collection only adds overhead.
             '--single-threaded-gc',
