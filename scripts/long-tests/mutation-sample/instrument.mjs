@@ -74,7 +74,7 @@ function writeInstrumented(copy, { name, content }, ids) {
 /** Lets `test-runner.mjs` end a simulation. */
 function addEventLimit(copy) {
   const path = join(copy, 'src/testing/simulator/run.ts')
-  const check = 'events.eventCount() > options.eventsMax'
+  const check = 'scheduler.eventCount() > options.eventsMax'
   const source = readFileSync(path, 'utf8')
   if (!source.includes(check)) throw new Error(`${path} no longer contains "${check}"`)
   writeFileSync(path, source.replace(check, `globalThis.isOverEventLimit?.() || ${check}`))
