@@ -1,10 +1,11 @@
 import { promisify } from 'node:util'
 import 'express-session'
 import { Keyv } from 'keyv'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { createCacheCalls } from '../../../src/adapters/stores/cache-calls.ts'
 import { expressSessionStore, fastifySessionStore, keyvStore } from '../../../src/api/stores.ts'
 import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { holdfast } from '../../../src/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 
 for (const create of [expressSessionStore, fastifySessionStore]) {
@@ -44,17 +45,17 @@ it(
   }),
 )
 
-it(
-  'keyvStore refuses a second Keyv instance whose clear() would delete the entries of the first',
-  withNode(async ({ node }) => {
-    const store = keyvStore(node, 'pages').on('error', () => {})
-    const first = new Keyv({ store, namespace: 'draft' })
-    first.namespace = 'a'
-    await first.set('key', 1)
-    expect(() => new Keyv({ store, namespace: 'b' })).toThrow('once for each instance')
-    expect(await new Keyv({ store, namespace: 'a' }).get('key')).toBe(1)
-  }),
-)
+// In real time, because Keyv reads `Date.now()`.
+it('keyvStore refuses a second Keyv instance whose clear() would delete the entries of the first', async () => {
+  const node = holdfast({ namespace: 'shop', observe: [] })
+  onTestFinished(() => node.stop())
+  const store = keyvStore(node, 'pages').on('error', () => {})
+  const first = new Keyv({ store, namespace: 'draft' })
+  first.namespace = 'a'
+  await first.set('key', 1)
+  expect(() => new Keyv({ store, namespace: 'b' })).toThrow('once for each instance')
+  expect(await new Keyv({ store, namespace: 'a' }).get('key')).toBe(1)
+})
 
 const minuteMs = 60_000
 

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Keyv } from 'keyv'
 import * as vitest from 'vitest'
 import { keyvStore } from '../../../src/api/stores.ts'
 import * as servers from '../../../src/api/testing/engines.ts'
@@ -40,7 +41,6 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
     suite.keyvIteratorTests({ ...vitest, it: expectingRefusal }, load('keyv').Keyv, store)
 
     it.each(['one', undefined])('refuses a second Keyv 6 beside the namespace %s', (namespace) => {
-      const { Keyv } = load('keyv-6')
       const shared = store().on('error', () => {})
       new Keyv({ store: shared, namespace })
       expect(() => new Keyv({ store: shared, namespace: 'two' })).toThrow('once for each')
@@ -48,7 +48,6 @@ for (const [engine, { needs, start }] of Object.entries(engines)) {
     })
 
     it('serves Keyv 6', async () => {
-      const { Keyv } = load('keyv-6')
       const [one, other] = ['one', undefined].map(
         (namespace) => new Keyv({ store: store(), namespace }),
       )
