@@ -16,7 +16,8 @@ const compilerOptions = {
   typeRoots: [join(root, 'node_modules/@types')],
 }
 
-it.each(['11.2.14', '12.9.0'])('work in NestJS %s on Express and Fastify', (version) => {
+// The latest versions that `@nestjs/platform-fastify` has.
+it.each(['11.2.12', '12.7.3'])('work in NestJS %s on Express and Fastify', (version) => {
   const app = installedPackage(...nestPackages(version), `@nestjs/platform-fastify@${version}`)
   onTestFinished(app.remove)
   app.write({
