@@ -93,7 +93,10 @@ ${models}`
   })
 }
 
-/** From source, with the headers of this Node, so that nothing is downloaded. */
+/**
+ * From source, with the headers of this Node, so that nothing is downloaded. `previous` overrides node-gyp, because the
+ * version that sqlite3 5 asks for needs Python's removed `distutils`.
+ */
 async function buildSqlite() {
   const env = {
     npm_config_nodedir: dirname(dirname(process.execPath)),
