@@ -232,7 +232,9 @@ fetch_opensearch() {
 fetch_opensearchSecurity() {
   fetch_opensearch "$1" 3.4.0 && (
     cd "$1" && mvn -q -B dependency:unpack -DoutputDirectory="$1/security" \
-      -Dartifact=org.opensearch.plugin:opensearch-security:3.4.0.0:zip
+      -Dartifact=org.opensearch.plugin:opensearch-security:3.4.0.0:zip &&
+      # The plugin expects this from the distribution.
+      mvn -q -B dependency:copy -DoutputDirectory="$1/security" -Dartifact=org.apache.commons:commons-collections4:4.6.0
   )
 }
 
