@@ -81,7 +81,7 @@ for (const [engine, start] of Object.entries(engines)) {
       await button('Copy stack').click()
       await button('Retry').click()
 
-      await page.getByText(`Retried job ${wanted}.`).waitFor()
+      await page.getByText(`Retry is requested for job ${wanted}.`).waitFor()
       expect(await page.evaluate(() => navigator.clipboard.readText())).toMatch(
         /^RangeError: invoice 61357 has no lines\n +at send .*failed-yesterday/,
       )
