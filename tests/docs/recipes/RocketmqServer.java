@@ -13,6 +13,7 @@ import org.apache.rocketmq.proxy.grpc.GrpcServerBuilder;
 import org.apache.rocketmq.proxy.grpc.v2.GrpcMessagingApplication;
 import org.apache.rocketmq.proxy.processor.DefaultMessagingProcessor;
 import org.apache.rocketmq.proxy.processor.MessagingProcessor;
+import org.apache.rocketmq.proxy.service.cert.TlsCertificateManager;
 import org.apache.rocketmq.remoting.netty.NettyClientConfig;
 import org.apache.rocketmq.remoting.netty.NettyServerConfig;
 import org.apache.rocketmq.remoting.protocol.RemotingCommand;
@@ -33,7 +34,7 @@ public class RocketmqServer {
 
   static class LoopbackGrpc extends GrpcServerBuilder {
     LoopbackGrpc(ThreadPoolExecutor executor, int port) {
-      super(executor, port);
+      super(executor, port, new TlsCertificateManager());
       serverBuilder = NettyServerBuilder.forAddress(new InetSocketAddress("127.0.0.1", port)).executor(executor);
     }
   }
@@ -72,7 +73,7 @@ public class RocketmqServer {
     BrokerController broker = startBroker(args[1], args[0]);
 
     ConfigurationManager.initEnv();
-    ConfigurationManager.intConfig();
+    ConfigurationManager.initConfig();
     MessagingProcessor processor = DefaultMessagingProcessor.createForLocalMode(broker);
     processor.start();
     GrpcMessagingApplication application = GrpcMessagingApplication.create(processor);
