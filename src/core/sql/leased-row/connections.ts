@@ -74,7 +74,8 @@ export async function secondPostgresConnections(
   tx: unknown,
   holder: RowHolder,
 ): Promise<readonly SecondConnection<Run>[]> {
-  const own = await connectionUnder(handleOf(tx))
+  const handle = handleOf(tx)
+  const own = await connectionUnder(handle)
   const found = hasMethods(own, 'escapeLiteral') ? [copyOfPg(own)] : []
   const prisma = isPrisma(tx) ? Object(tx)._originalClient : undefined
   const { database } = holder
@@ -86,6 +87,9 @@ export async function secondPostgresConnections(
     found.push((work) => database.transaction((other) => work(runIn(other))))
   } else if (hasMethods(prisma, '$transaction')) {
     found.push(async (work) => prisma.$transaction((other: unknown) => work(runIn(other))))
+  } else if (isMikroOrm(tx) && isKysely(handle)) {
+    const builder = Object(tx).getConnection().getClient().transaction()
+    found.push((work) => builder.execute((other: unknown) => work(runIn(other))))
   }
   found.push(async (work) => {
     const store = await holder.store?.()

@@ -41,7 +41,7 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       '%s ends a holder without a gate',
       async (name, open) => {
         const engines = /Kysely|postgres.js/.test(name) ? { database: place.driver() } : {}
-        const given = setUp(place, { open, max: /Prisma/.test(name) ? 2 : 1, ...engines })
+        const given = setUp(place, { open, max: /Prisma|MikroORM/.test(name) ? 2 : 1, ...engines })
         const { fenced, release } = await given.acquire()
         const frozen = await setUp(place).freeze((tx) =>
           run(
