@@ -1,5 +1,5 @@
 /** SQL jobs on the real DuckDB and Spark. One file, so that one Spark runs at a time. */
-import { register } from 'node:module'
+import { registerHooks } from 'node:module'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { duckdb, spark } from '../../../../src/api/compute.ts'
 import {
@@ -16,7 +16,14 @@ import { duckdbInstance, install } from './install.mjs'
 import { mapReduceCases } from './map-reduce-cases.ts'
 import { parquetCases } from './parquet-cases.ts'
 
-register('./resolve-arrow.mjs', import.meta.url)
+// The modules in `dist` would not find the Apache Arrow of this folder.
+registerHooks({
+  resolve: (specifier, context, next) =>
+    next(
+      specifier,
+      specifier === 'apache-arrow' ? { ...context, parentURL: import.meta.url } : context,
+    ),
+})
 beforeAll(install, 600_000)
 
 describe('DuckDB', () => {
