@@ -1,5 +1,5 @@
 /** The examples: each runs from the packed package in an empty folder, says what it shows, and ends by itself. */
-import { cpSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import {
@@ -45,6 +45,7 @@ beforeAll(() => {
   for (const name of [...programs, ...shared]) {
     cpSync(join(source, name), join(installed.folder, name))
   }
+  mkdirSync(join(installed.folder, 'node_modules', '@nats-io'))
   for (const name of [
     '@bufbuild',
     '@connectrpc',
