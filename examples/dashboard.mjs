@@ -10,7 +10,7 @@ await worker.start()
 
 const web = holdfast({ namespace: 'examples', process: 'web-1', otherwise })
 const isOperator = (request) => request.headers.get('cookie') === 'session=of-ann' // your login
-const handler = dashboard(web, { allow: isOperator }) // with Hono: app.mount('/holdfast', handler)
+const handler = dashboard(web, { allow: isOperator }) // with Hono: app.all('/holdfast/*', mount(handler))
 await web.start()
 
 for (const cookie of ['session=of-ann', 'session=of-a-stranger']) {

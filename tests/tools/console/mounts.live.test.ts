@@ -11,6 +11,7 @@ import { NestFactory } from '@nestjs/core'
 import express from 'express'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
+import { mount } from 'hono/mount'
 import { expect, onTestFinished, test } from 'vitest'
 import { dashboard } from '../../../dist/api/console.js'
 import { sqlite } from '../../../dist/api/drivers/sqlite.js'
@@ -25,7 +26,9 @@ const logIn = (request, _response, next) => {
 const frameworks = {
   Express: (handler) => express().use(express.json(), logIn).use('/ops', handler),
   Hono: (handler) =>
-    getRequestListener(new Hono().mount('/ops', handler).fetch, { overrideGlobalObjects: false }),
+    getRequestListener(new Hono().all('/ops/*', mount(handler)).fetch, {
+      overrideGlobalObjects: false,
+    }),
   async Fastify(handler) {
     const app = Fastify().addHook('onRequest', logIn).all('/ops', handler)
     await app.ready()

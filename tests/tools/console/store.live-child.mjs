@@ -13,6 +13,7 @@ import { circuitBreaker, limiter, policy, tokenBucket } from 'holdfast/resilienc
 import { client, procedure, serve, service } from 'holdfast/services'
 import { saga } from 'holdfast/transactions'
 import { Hono } from 'hono'
+import { mount } from 'hono/mount'
 import { impatient } from './impatient.live-child.mjs'
 
 const [instance, folder, slow] = process.argv.slice(2)
@@ -52,8 +53,8 @@ async function web() {
   setInterval(() => span(node, 'check out', checkOut), 250)
   logs(node, 'store', { files: [`${folder}/*.log`], retainMs: 86_400_000 })
   const app = new Hono()
-  app.mount('/admin/holdfast', dashboard(node, { allow: () => true }))
-  app.mount('/support', dashboard(node, { allow: () => 'view' }))
+  app.all('/admin/holdfast/*', mount(dashboard(node, { allow: () => true })))
+  app.all('/support/*', mount(dashboard(node, { allow: () => 'view' })))
   return new Promise((resolve) =>
     listen({ fetch: app.fetch, hostname: '127.0.0.1', port: 0 }, resolve),
   )
