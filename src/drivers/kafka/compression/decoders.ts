@@ -50,6 +50,7 @@ export async function loadDecoders(): Promise<Decoders> {
       )
     },
     lz4: decodeLz4Frame,
-    zstd: (data) => zstdDecompressSync(data),
+    // Deno decodes only the first frame, and must not drop the others silently.
+    zstd: (data) => zstdDecompressSync(data, { rejectGarbageAfterEnd: true }),
   }
 }
