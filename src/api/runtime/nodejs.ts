@@ -10,5 +10,6 @@ export { checkSqliteFile } from '../../core/runtime/nodejs/sqlite/sqlite-check.t
 export {
   loadSqlite,
   type SqliteLibrary,
+  sqliteLibraries,
 } from '../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 export type { TaskFailed } from '../../core/runtime/nodejs/tasks.ts'

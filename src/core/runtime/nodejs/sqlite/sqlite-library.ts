@@ -6,6 +6,9 @@ import { ConfigurationError } from '../../../errors/errors.ts'
 import type { SyncDatabase } from '../../sqlite/sqlite.ts'
 import { syncDatabase } from './sqlite-database.ts'
 
+/** The SQLite modules that Holdfast opens its own files with. */
+export const sqliteLibraries: readonly ['node:sqlite'] = ['node:sqlite']
+
 export interface SqliteLibrary {
   /** The version of SQLite itself, such as `3.53.0`. */
   readonly version: string
@@ -22,7 +25,7 @@ export interface SqliteLibrary {
  * @throws {ConfigurationError} Node was built or started without it.
  */
 export function loadSqlite(): SqliteLibrary {
-  const library = process.getBuiltinModule('node:sqlite')
+  const library = process.getBuiltinModule(sqliteLibraries[0])
   if (library === undefined) {
     throw new ConfigurationError(
       'node:sqlite is missing; use an official build of Node, without --no-experimental-sqlite',
