@@ -112,7 +112,7 @@ async function fill(store, webhookPort: number) {
     webhookPort,
     only,
   })
-  return { facts, writtenAtMs: Date.now() }
+  return { facts, writtenAtMs: Date.now(), release: previousVersion }
 }
 
 /** The previous release cannot read the snapshot of a `Set`, so it replays the events. */

@@ -150,11 +150,12 @@ engineSuite('kafka', "rebalances of Kafka's groups", () => {
       )
       await node.start()
       for (const value of [1, 2, 1, 3]) await orders.send(value, { id: `${value}`, key: 'one' })
-      await expect.poll(() => group.stats(), patience).toMatchObject({ waiting: 0, dead: 1 })
-      expect(got).toEqual([1, 3])
+      await expect.poll(() => group.stats(), patience).toMatchObject({ waiting: 0, dead: 2 })
+      // The dead letter holds back the rest of its key.
+      expect(got).toEqual([1])
       isFixed = true
-      expect(await group.redrive('all')).toBe(1)
-      await expect.poll(() => got, patience).toEqual([1, 3, 2])
+      expect(await group.redrive('all')).toBe(2)
+      await expect.poll(() => got, patience).toEqual([1, 2, 3])
     })
 
     test('a ttlMs below the least session timeout is refused at the start', async () => {
