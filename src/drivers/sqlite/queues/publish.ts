@@ -100,6 +100,8 @@ export function priorityClass(urgent: boolean, headers: QueueMessage['headers'])
   return urgent ? 0 : 1
 }
 
+export const statementCountOf = ({ once }: QueueMessage): number => (once === 'remembered' ? 3 : 1)
+
 /** Must follow `advanceCounter(reading, messages.length)`. */
 export function publishStatements(
   queue: number,
@@ -138,11 +140,12 @@ export function parsePublishResults(
   results: readonly SqlResult[],
 ): readonly Published[] {
   let index = 0
-  return messages.map(({ once, digest }) => {
+  return messages.map((message) => {
+    const { once, digest } = message
     const isRemembered = once === 'remembered'
     const insert = results[isRemembered ? index + 1 : index]
     const known = isRemembered ? results[index + 2]?.rows[0]?.digest : undefined
-    index += isRemembered ? 3 : 1
+    index += statementCountOf(message)
     if (insert?.changes === 1) return 'stored'
     return known !== undefined && isOtherMessage(Number(known), digest) ? 'reused' : 'duplicate'
   })

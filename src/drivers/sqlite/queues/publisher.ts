@@ -12,7 +12,7 @@ import {
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 import { advanceCounter, type ClockReading } from '../due-clock.ts'
-import { parsePublishResults, publishStatements } from './publish.ts'
+import { parsePublishResults, publishStatements, statementCountOf } from './publish.ts'
 import type { TickScheduler } from './tick-scheduler.ts'
 
 /** A consumer in this process that has free capacity and is waiting for messages. */
@@ -42,6 +42,8 @@ export interface SqlitePublisherOptions {
 }
 
 const batchMax = 400
+/** The file takes 1,000 statements in a batch. This leaves room for those of the whole batch, and for the consumers' claims. */
+const messageStatementsMax = 800
 const consumersPerBatchMax = 16
 /** A length check takes time proportional to the queue's length, so slow checks are run less often. */
 const lengthCheckEveryMs = 100
@@ -149,6 +151,7 @@ export function createPublisher(
   return createBatcher<QueueMessage, Published>({
     defer: tick.publish,
     sizeMax: batchMax,
+    weight: { of: statementCountOf, max: messageStatementsMax },
     inFlightMax: 2, // the file keeps their order
     async send(messages) {
       const queue = cachedQueueId() ?? (await queueId())
