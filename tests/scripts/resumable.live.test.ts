@@ -150,10 +150,22 @@ it('lists skips with their reasons, and fails a file that cannot be loaded', asy
   expect((await invoke([vitest('broken')])).text).toMatch(/Error: broken.*0 passed, 1 failed/s)
 })
 
+const awaiting = (name: string) =>
+  `for try in $(seq 600); do grep -qx ${name} out/started && break; sleep 0.1; done; grep -qx ${name} out/started`
+
+it('runs lanes side by side, and the parts of a lane in turn', async () => {
+  const record = openRecord(checkout, 'gate')
+  const parts = [
+    { name: 'first', steps: [shell('a', `${awaiting('c')} && touch out/ended`)] },
+    { name: 'second', steps: [shell('b', 'test -e out/ended')] },
+    { name: 'paced', lane: 'paced', steps: [shell('c', awaiting('b'))] },
+  ]
+  await resume(record, parts, { print() {} })
+  expect(summarize(record, parts).hasPassed).toBe(true)
+})
+
 it('runs a background part beside the others, at the lowest priority', async () => {
   const record = openRecord(checkout, 'gate')
-  const awaiting = (name: string) =>
-    `for try in $(seq 600); do grep -qx ${name} out/started && break; sleep 0.1; done; grep -qx ${name} out/started`
   const parts = [
     {
       name: 'back',

@@ -50,10 +50,10 @@ export function shardOf(parts, shard, times) {
   return keep(parts, (_, step) => own.includes(step))
 }
 
-/** So that no long step runs alone at the end. */
+/** So that no long step runs alone at the end. A step without a time could be the longest. */
 export const longestFirst = (parts, times) =>
   parts.map((part) => {
-    const secondsOf = (step) => times[titleOf(part, step)]?.seconds ?? 0
+    const secondsOf = (step) => times[titleOf(part, step)]?.seconds ?? Number.MAX_VALUE
     return {
       ...part,
       steps: part.steps.toSorted((one, other) => secondsOf(other) - secondsOf(one)),

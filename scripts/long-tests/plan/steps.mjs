@@ -208,7 +208,7 @@ export function gateParts(project, failedSeeds, soakMinutes) {
     { name: 'seeds', steps: failedSeeds.map((entry) => regressionStep(project, entry)) },
     { name: 'chaos', steps: chaos },
     { name: 'disturbances', steps: disturbances.map((path) => fileStep(project, path)) },
-    { name: 'engines', steps: fileSteps, concurrency: 4, concurrencyMax: 6 },
-    { name: 'soak', steps: soakSteps, concurrency: soaks.length },
+    { name: 'engines', steps: fileSteps, concurrency: 3, concurrencyMax: 12 },
+    { name: 'soak', steps: soakSteps, concurrency: soaks.length, lane: 'soak' },
   ]
 }

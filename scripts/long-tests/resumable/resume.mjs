@@ -3,8 +3,9 @@
  * whether a file can change its result. A part is `{ name, steps }` with:
  *
  *   concurrency     how many steps always run; by default 1
- *   concurrencyMax  how many may run while the processors are mostly idle
- *   isBackground    such parts run beside the others, at the lowest priority
+ *   concurrencyMax  how many may run while the processors have time to spare
+ *   lane            the parts of one lane run in turn, and the lanes side by side
+ *   isBackground    such parts have a lane of their own, and the lowest priority
  */
 import { cpus, getPriority } from 'node:os'
 import { setTimeout } from 'node:timers/promises'
@@ -18,8 +19,11 @@ export const reporterFlags = [
   `--reporter=${fileURLToPath(new URL('reporter.mjs', import.meta.url))}`,
 ]
 
-/** Watches for five seconds. Time at a low priority counts as idle, unless all steps have that priority. */
-async function isMostlyIdle() {
+/** A step's demand comes in bursts, so a smaller share would overload the machine. */
+const idleShareMin = 0.15
+
+/** Watches for three seconds. Time at a low priority counts as idle, unless all steps have that priority. */
+async function hasSpareTime() {
   const sum = (kinds) =>
     cpus().reduce((all, { times }) => kinds.reduce((ms, kind) => ms + times[kind], all), 0)
   const read = () => {
@@ -27,9 +31,10 @@ async function isMostlyIdle() {
     return [sum(['user', 'sys', 'irq', 'nice', 'idle']) - spare, spare]
   }
   const [busyBefore, idleBefore] = read()
-  await setTimeout(5_000)
+  await setTimeout(3_000)
   const [busy, idle] = read()
-  return busy - busyBefore < idle - idleBefore
+  const idleMs = idle - idleBefore
+  return idleMs > idleShareMin * (idleMs + busy - busyBefore)
 }
 
 export function dueSteps(record, { steps }, rerunFailed) {
@@ -68,8 +73,8 @@ export async function resume(record, parts, { rerunFailed, signal, print = conso
     async function fillIdleTime() {
       const extras = new Set()
       while (concurrencyMax > concurrency && hasSteps()) {
-        const isIdle = await isMostlyIdle()
-        if (!isIdle || !hasSteps() || concurrency + extras.size >= concurrencyMax) continue
+        const hasRoom = await hasSpareTime()
+        if (!hasRoom || !hasSteps() || concurrency + extras.size >= concurrencyMax) continue
         const extra = runStep(part, queue.shift()).then(() => extras.delete(extra))
         extras.add(extra)
       }
@@ -82,8 +87,6 @@ export async function resume(record, parts, { rerunFailed, signal, print = conso
     for (const part of chosen) await runPart(part)
   }
 
-  await Promise.all([
-    runInTurn(parts.filter(({ isBackground }) => isBackground)),
-    runInTurn(parts.filter(({ isBackground }) => !isBackground)),
-  ])
+  const lanes = Map.groupBy(parts, ({ isBackground, lane }) => (isBackground ? 'background' : lane))
+  await Promise.all(lanes.values().map(runInTurn))
 }
