@@ -27,6 +27,8 @@ export function childSpanOptions(
   return { kind, attributes, parent: headers?.traceparent, tracestate: headers?.tracestate }
 }
 
+const ended = Promise.resolve()
+
 /** Marks the moment at which a message is made for later. It does not wait, so it fits a synchronous transaction. */
 export function creationContext(
   observer: Pick<Observer, 'span'>,
@@ -35,11 +37,16 @@ export function creationContext(
 ): TraceHeaders | undefined {
   const attributes = messageAttributes('create', destination, id)
   let headers: TraceHeaders | undefined
-  observer
-    .span(`create ${destination}`, { kind: 'producer', attributes }, async (span) => {
+  const ending = observer.span(
+    `create ${destination}`,
+    { kind: 'producer', attributes },
+    (span) => {
       headers = traceHeaders(span)
-    })
-    .catch(() => {})
+      return ended
+    },
+  )
+  // Without a tracer, a loop over a million messages must not queue a million reactions.
+  if (ending !== ended) ending.catch(() => {})
   return headers
 }
 
