@@ -25,7 +25,7 @@ export const workflows: Section = {
     '{workflow}: {id} was parked, and continues because the code now fits its history',
   ),
   workflowDeadlocked: error(
-    '{workflow}: {id} is in a deadlock over the key {cycle}; cancel one of these runs',
+    '{workflow}: {id} is in a deadlock over the key {cycle}; cancel one of these runs, or force one if all are compensating',
   ),
   workflowSectionUnfinished: warn(
     '{workflow}: {id} completed before its flow.exclusive() for {key} had ended, and the rest of that did not run; await it, or abort it with its option "signal"',

@@ -291,7 +291,8 @@ export interface Flow<Signals = AnySignals, Requests = AnySignals, Input = unkno
   /**
    * Runs `work` while this run holds `key`, which all workflows of the namespace share. Runs get the key in the order of their
    * requests, and are suspended while they wait. The key has no TTL: it is released when `work` ends, or after the
-   * compensations if the run then fails or is cancelled. A nested call for the same key enters at once.
+   * compensations if the run fails or is cancelled inside it. If the run fails later, it queues for the key again to compensate the
+   * calls of `work`. A nested call for the same key enters at once.
    * @param key 1 to 150 characters.
    * @param work part of the workflow function, so it must be deterministic, and do its work in steps.
    * @throws `busy` if the key stayed taken for `waitMs`.

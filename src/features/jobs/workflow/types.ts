@@ -178,7 +178,7 @@ export interface WorkflowCallProgress {
 
 /**
  * A step, sleep, wait or child. `signal`, `request` and `any` are waits. The name of an `exclusive` is its key: it is `waiting`
- * for the key, `running` while it holds it, and then `completed`.
+ * for the key, `running` while it holds it, and then `completed`. That repeats if a compensation needs the key again.
  */
 export interface WorkflowCall extends WorkflowCallProgress {
   readonly kind: 'step' | 'sleep' | 'signal' | 'request' | 'any' | 'child' | 'exclusive'

@@ -50,7 +50,7 @@ class Search {
     return true
   }
 
-  /** @param ticket of a holder. The calls that were open before it got the key belong to other branches. */
+  /** @param ticket of a holder. */
   async #isRunStuck(run: RunAddress, path: string, ticket?: string): Promise<boolean> {
     this.#runsRead += 1
     if (this.#runsRead > runsMax) return false
@@ -60,9 +60,7 @@ class Search {
     if (job.state !== 'delayed' || history.parked !== undefined) return false
     const held = ticket === undefined ? undefined : history.tickets.open.get(ticket)
     if (ticket !== undefined && held?.state !== 'granted') return false
-    const isAwaited = (record: CallRecord): boolean =>
-      isOpen(history, record) && record.lastAt > (held?.changedAt ?? -1)
-    const calls = [...history.records.values()].filter(isAwaited)
+    const calls = listAwaitedCalls(history, held?.changedAt ?? -1)
     for (const call of calls) if (!(await this.#isCallStuck(history, call, path))) return false
     return calls.length > 0
   }
@@ -79,6 +77,17 @@ class Search {
     if (key === this.#origin) this.cycle ??= waiting
     return this.#keys.has(key) || this.isKeyStuck(key, await this.#store.readQueue(key), waiting)
   }
+}
+
+/** @param grantedAt the calls that were open before this position belong to other branches than the section. */
+function listAwaitedCalls(history: History, grantedAt: number): CallRecord[] {
+  const records = [...history.records.values()]
+  const { awaitedForUndo } = history.tickets
+  if (awaitedForUndo !== undefined) return records.filter(({ key }) => key === awaitedForUndo.call)
+  const open = records.filter((record) => isOpen(history, record))
+  const later = open.filter(({ lastAt }) => lastAt > grantedAt)
+  // A run that is stopping keeps its keys until the children of all branches have ended.
+  return later.length === 0 && history.stop !== undefined ? open : later
 }
 
 /** A run that is stopping has abandoned the calls of its function, but waits for its children. */

@@ -2,7 +2,7 @@
  * Keeps the tickets of a run in line with its function: it requests the keys that sections need, and releases the others.
  *
  * An open section can lack its key, because a fork or a repair replays a grant that has been released since. The key is then
- * requested again, and the calls of that section wait for it.
+ * requested again, and the calls of that section wait for it. So does a compensation whose section has released its key (`undo-keys.ts`).
  *
  * A *section* is one call of `flow.exclusive`, and exists only in the replay (`sections.ts`). A *ticket* is one request for its key, and
  * is stored in the run's journal (`tickets.ts`). Each request or release is stored there first, and then sent to the key's arbiter
@@ -20,6 +20,7 @@ import { startArbiter } from './arbiter.ts'
 import { getKeyStore, type KeyStore, keyOf } from './key-store.ts'
 import { type Section, withOuter } from './sections.ts'
 import type { Ticket, Tickets } from './tickets.ts'
+import { planUndoKeys } from './undo-keys.ts'
 
 /**
  * A waiter repeats its request at doubling intervals within these times. That restores a request which a failover has lost,
@@ -106,11 +107,24 @@ export class RunKeys {
     const unneeded = [...this.#tickets.open.values()].filter((one) => !this.#isNeeded(one, busy))
     if (!hasAnswered && requested.length + unneeded.length === 0) return false
     await this.#release(context, journal, unneeded)
-    await sendRequests(
-      context,
-      requested.flatMap((id) => this.#tickets.open.get(id) ?? []),
-    )
+    await this.#sendStored(context, requested)
     return true
+  }
+
+  /**
+   * Call it before each attempt of a compensation, and after the last.
+   * @param calls those that are left to compensate, the next one last.
+   * @returns a promise if it requests or releases keys. Call it again after that.
+   */
+  prepareUndo(
+    context: RunContext,
+    journal: Journal,
+    calls: readonly Call[],
+  ): 'ready' | 'waiting' | Promise<undefined> {
+    if (!this.isInUse) return 'ready'
+    const { toRelease, toRequest, mustWait } = planUndoKeys(this.#replay, calls)
+    if (toRelease.length === 0 && toRequest === undefined) return mustWait ? 'waiting' : 'ready'
+    return this.#exchangeForUndo(context, journal, toRelease, toRequest)
   }
 
   /** Call it last before the run ends or continues as new. */
@@ -171,6 +185,8 @@ export class RunKeys {
     const { sections, stop, end } = this.#replay
     const section = sections.byCall.get(ticket.call)
     if (ticket.state === 'refused' || ticket.state === 'void') return false
+    // `prepareUndo` releases it, unless a deploy has let the function go on.
+    if (ticket.undo) return !this.#isForward
     // A stopping run has yet to replay its `onCancel` handlers. Otherwise a deploy has removed the call.
     if (section === undefined) return stop !== undefined
     const isAbandoned = this.#isAbandoned(section)
@@ -229,6 +245,39 @@ export class RunKeys {
     return ticket
   }
 
+  /** The releases come first, because a call has at most one open ticket. */
+  async #exchangeForUndo(
+    context: RunContext,
+    journal: Journal,
+    toRelease: readonly Ticket[],
+    section: Section | undefined,
+  ): Promise<undefined> {
+    await this.#release(context, journal, toRelease)
+    if (section === undefined) return undefined
+    const { clock, random } = context.node.runtime
+    const ticket = random.id('workflow-ticket')
+    journal.add({
+      type: 'ticket',
+      ticket,
+      event: 'requested',
+      call: section.callKey,
+      permits: section.terms.permits,
+      atMs: Math.floor(clock.wallMs()),
+      undo: true,
+    })
+    await journal.sync()
+    await this.#sendStored(context, [ticket])
+    return undefined
+  }
+
+  /** Sends the requests with these ids, which the journal must have by now. */
+  #sendStored(context: RunContext, ids: readonly string[]): Promise<void> {
+    return sendRequests(
+      context,
+      ids.flatMap((id) => this.#tickets.open.get(id) ?? []),
+    )
+  }
+
   /** The journal comes first, so that the run never counts on a key that it has given back. */
   async #release(context: RunContext, journal: Journal, tickets: readonly Ticket[]): Promise<void> {
     for (const { id } of tickets) journal.add({ type: 'ticket', ticket: id, event: 'released' })
@@ -238,8 +287,8 @@ export class RunKeys {
 }
 
 /**
- * A step that the ended function of a section has left unfinished still needs the key. So do its compensations while its error
- * passes through the steps of a `catch` or `finally`, because only the end of those shows whether the run fails.
+ * A step that the ended function of a section has left unfinished still needs the key. So does its partial work while its error
+ * passes through the steps of a `catch` or `finally`, because only the end of those shows whether the run will compensate it.
  */
 function keepsKey(call: Call, ended: Section): boolean {
   if (call.kind !== 'step') return false

@@ -26,6 +26,8 @@ export class Section {
   endTurn: number = Number.POSITIVE_INFINITY
   /** Its function has made a call with a compensation. */
   hasUndo = false
+  /** Its function has called `flow.onCancel`. */
+  hasCancelHandler = false
   /** Its own function, and those of nested calls for the same key, that have not ended. */
   functions = 0
 

@@ -15,6 +15,8 @@ interface TicketTerms {
   readonly atMs: number
   /** When `waitMs` is over. */
   readonly dueAtMs?: number
+  /** The key is requested again, for a compensation. */
+  readonly undo?: true
 }
 
 export interface Ticket extends TicketTerms {
@@ -34,6 +36,16 @@ export class Tickets {
   /** The same, by the keys of their calls. */
   readonly byCall: Map<string, Ticket> = new Map()
   readonly lastReleased: Ticket[] = []
+
+  /** The ticket with which the run waits for the key of its next compensation. */
+  get awaitedForUndo(): Ticket | undefined {
+    return this.open.values().find(({ undo, state }) => undo && state === 'requested')
+  }
+
+  /** The run has begun to compensate, although no compensation may have an entry yet. */
+  get hasUndo(): boolean {
+    return this.open.values().some(({ undo, state }) => undo && state !== 'void')
+  }
 
   /** An answer can arrive after its ticket was released, or in a later pass, and then has no effect. */
   apply(entry: TicketEntry, at: number): void {

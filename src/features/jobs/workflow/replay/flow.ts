@@ -17,6 +17,7 @@ import { isolations } from '../../../../core/ports/transaction.ts'
 import { captureContinuation } from '../../../../core/runtime/lifecycle/continuation.ts'
 import { checkBeginOptions } from '../../core/options.ts'
 import { decodeValue, encodeAccepted, encodeValue, holdsInstance } from '../../core/values.ts'
+import { withOuter } from '../exclusive/sections.ts'
 import type {
   ChildOptions,
   ContinueOptions,
@@ -210,6 +211,7 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
         const runInContext = (): Promise<unknown> =>
           new Promise((resolve) => inContext(() => resolve((async () => handler(flow))())))
         replay.cancelHandlers.push(runInContext)
+        for (const section of withOuter(replay.sections.current)) section.hasCancelHandler = true
       }
       callSync('onCancel', register, ignore)
     },

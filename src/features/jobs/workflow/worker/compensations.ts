@@ -1,6 +1,7 @@
 /**
  * Compensates the steps and children that took effect or may have: one at a time, and the one that ended last first. The rules
- * are those of sagas. A run that completes compensates only the calls that its function has aborted.
+ * are those of sagas. A run that completes compensates only the calls that its function has aborted. A call that was made
+ * inside `flow.exclusive` is compensated under the same keys.
  */
 
 import { errorText } from '../../../../core/errors/describe-error.ts'
@@ -54,8 +55,8 @@ export class Compensations {
   }
 
   /**
-   * Drops the calls whose compensations have ended, and takes one action for the next: it parks the run, waits for a backoff, records a
-   * crash, or starts an attempt. The segment calls it again when that is stored.
+   * Drops the calls whose compensations have ended, and takes one action for the next: it parks the run, waits for a backoff or a key,
+   * records a crash, or starts an attempt. The segment calls it again when that is stored.
    * @param beforeWork ends the parking of the run.
    * @returns `undefined` if it has started a compensation or added to the journal.
    */
@@ -83,6 +84,9 @@ export class Compensations {
       this.#wasInterrupted = false
       const dueAtMs = record?.dueAtMs ?? nowMs
       if (dueAtMs > nowMs) return { kind: 'suspend', untilMs: dueAtMs }
+      // A run that still has to take or release a key was not in the compensation when it was interrupted.
+      const keys = this.#prepareKeys(nowMs)
+      if (keys !== 'done') return keys
       if (wasInterrupted)
         this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruptionError })
       else if (parked !== undefined) beforeWork()
@@ -93,13 +97,22 @@ export class Compensations {
         )
       return undefined
     }
-    return 'done'
+    return this.#prepareKeys(nowMs)
+  }
+
+  /** @returns `done` if the run holds the keys of the next compensation, and none that it took only for an earlier one. */
+  #prepareKeys(nowMs: number): Exit | 'done' | Promise<undefined> {
+    const { keys } = this.#execution
+    const state = keys.prepareUndo(this.#context, this.#journal, this.#calls)
+    if (state === 'waiting') return { kind: 'suspend', untilMs: keys.nextRepeatMs(nowMs) }
+    return state === 'ready' ? 'done' : state
   }
 
   #reportLeft(left: readonly Call[]): void {
     const { node, about } = this.#context
     const { history } = this.#execution.replay
     if (left[0] === undefined || history.hasCompensations || history.hasCleanup) return
+    if (history.tickets.hasUndo) return
     const fields = { ...about, count: left.length, step: left[0].name }
     node.observer.event('workflowCompensationsLeft', fields)
   }

@@ -100,7 +100,8 @@ export class Planner {
   recordInterruptions(nowMs: number): void {
     const { calls, history, matcher } = this.#execution.replay
     // Once compensations or the cleanup have begun, none of the function's own steps was running.
-    if ((history.hasCompensations || history.hasCleanup) && !matcher.isCleanup) return
+    const isUndoing = history.hasCompensations || history.hasCleanup || history.tickets.hasUndo
+    if (isUndoing && !matcher.isCleanup) return
     for (const call of calls.values()) {
       const { key, plan } = call
       const record = this.#recordOf(call)

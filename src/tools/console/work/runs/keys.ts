@@ -35,7 +35,10 @@ export async function readKeys(node: HoldfastNode, history: History): Promise<Ru
       ...toLinks(waiters, (number) => `Waiter ${number} for ${key}`),
     )
     const cycle = await findDeadlock(store, key, queue)
-    if (cycle !== undefined) notes.push(`Deadlock over the key ${cycle}. Cancel one of these runs.`)
+    if (cycle !== undefined)
+      notes.push(
+        `Deadlock over the key ${cycle}. Cancel one of these runs, or force one if all are compensating.`,
+      )
   }
   if (keys.length > keysMax) notes.push(`Only ${keysMax} of its ${keys.length} keys are shown.`)
   return { facts, notes }

@@ -74,7 +74,7 @@ export async function readSnapshot(
 /** Newest first. */
 export function listOpenCalls(history: History, run: StoredJob): CallRecord[] {
   if (hasEnded(run.status)) return []
-  // A fork or a resumed run waits again for a key that it had.
+  // A fork, a resumed run or a compensation waits again for a key that it had.
   const isOpen = ({ key, end }: CallRecord): boolean =>
     end === undefined || history.tickets.byCall.get(key)?.state === 'requested'
   return [...history.records.values()]

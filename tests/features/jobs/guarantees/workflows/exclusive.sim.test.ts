@@ -3,46 +3,7 @@ import { refuse } from 'holdfast'
 import { allJobs, workflow } from 'holdfast/jobs'
 import { describe, expect, it } from 'vitest'
 import { withWorkflows } from '../../../../scenarios/workflow/fixture.sim.ts'
-
-const keysName = 'holdfast:exclusive'
-
-/** Each run executes the code that `begin` was given. `log` has the steps in the order in which they ran. */
-function createRuns({ node, pass }, options = {}) {
-  const log = []
-  const codes = new Map()
-  const runs = workflow(node, 'w', options, (input, flow) => {
-    const note = (name, stepOptions) =>
-      flow.step(name, () => void log.push(`${flow.id} ${name}`), stepOptions)
-    return codes.get(input.code)(flow, note, input)
-  })
-  async function begin(id, code) {
-    codes.set(id, code)
-    await runs.begin({ code: id }, { id })
-    await pass(300)
-  }
-  const undo = (name, durationMs = 1_000) => ({
-    compensate: () => pass(durationMs).then(() => void log.push(name)),
-  })
-  const statusOf = async (id) => (await runs.find(id)).status
-  return { runs, log, codes, begin, undo, statusOf }
-}
-
-const enter = (options) => (flow, note) => flow.exclusive('k', () => note('in'), options)
-const hold = (options) => (flow, note) =>
-  flow.exclusive('k', () => note('in').then(() => flow.waitForSignal('go')), options)
-
-/** At the end of each test, no key may be stored. */
-const test = (name, body, options) =>
-  it(
-    name,
-    withWorkflows(async (fixture) => {
-      await body({ ...fixture, ...createRuns(fixture, options) })
-      await fixture.pass(1_500)
-      const { statuses } = await (await fixture.node.port('jobs')).counts(keysName)
-      expect(Object.values(statuses).filter(Boolean)).toEqual([])
-      expect(fixture.events('jobInterrupted')).toEqual([])
-    }),
-  )
+import { enter, hold, killAfterWrite, test } from './exclusive-fixture.ts'
 
 describe('a key', () => {
   test('goes to runs of all workflows in the order of their requests', async (t) => {
@@ -388,23 +349,11 @@ it('a crash after any write delays the next run only until its leases expire', a
           }),
         )
       const first = await deploy(define(8))
-      const store = await first.node.port('jobs')
-      let writes = 0
-      for (const method of ['add', 'exchange']) {
-        const host = store.batch ?? store
-        const original = host[method]
-        host[method] = async (...parameters) => {
-          const result = await original(...parameters)
-          const isPoll = JSON.stringify(parameters).includes('"writes":[]')
-          if (isPoll || ++writes !== point) return result
-          first.kill()
-          return new Promise(() => {})
-        }
-      }
+      const writes = await killAfterWrite(first, point)
       const runs = define(0)(node)
       await runs.beginAll(['a', 'b'].map((id) => ({ id, input: null })))
       await pass(600)
-      hasCrashed = writes >= point
+      hasCrashed = writes() >= point
       await deploy(define(8))
       // This is less than the time to the first check of a holder.
       await pass(1_200)
