@@ -129,8 +129,11 @@ export type {
   Membership,
   Partition,
   Position,
+  ReaderMark,
   ReadPage,
+  ResumedReader,
   StoredEntry,
+  StoredReader,
 } from '../core/ports/log-store.ts'
 export type {
   Events,

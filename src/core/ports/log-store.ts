@@ -50,6 +50,13 @@ export interface LogStore extends HoldsValues {
   ): Promise<LogPage>
 
   /**
+   * For a reader that stores its own position, before it reads. If the engine has lost entries and may give their positions to
+   * new ones, it reports `groupRewound` and moves the reader back, but never before a surviving entry that it has read. It waits
+   * five seconds for a partition that ends before the position, because a replica may lag. Absent on engines that reuse no position.
+   */
+  resume?(log: string, partition: number, reader: StoredReader): Promise<ResumedReader>
+
+  /**
    * Finds the position of a point in time, for a replay.
    * @param time by the store's clock. A future time counts as now.
    * @returns the position before the first entry appended at `time` or later. It may be earlier by the duration of overlapping
@@ -188,6 +195,38 @@ export interface LogPage {
    * has lasted ten seconds, and then ends early.
    */
   readonly isHeldBack?: boolean
+}
+
+/** Shows whether a partition still has the entries that a reader has read. Store it with the reader's position. */
+export interface ReaderMark {
+  /** That of the last entry that was read. */
+  readonly position: Position
+  /** That of the same entry. */
+  readonly appendedAtMs: number
+  /** The highest `appendedAtMs` of all entries that were read. */
+  readonly latestMs: number
+}
+
+export interface StoredReader {
+  /** Names the reader in events. */
+  readonly name: string
+  readonly after: Position | 'oldest'
+  /** Without it, a loss is noticed only while the partition ends before `after`, and the reader continues at that end. */
+  readonly mark?: ReaderMark | undefined
+}
+
+export interface ResumedReader {
+  /** Where to continue. It differs from the stored position only after a loss. */
+  readonly after: Position | 'oldest'
+  /** The mark for `after`. */
+  readonly mark: ReaderMark
+  /** After a loss, the times of the entries do not prove that all those before `after` were read. */
+  readonly mayHaveSkipped: boolean
+  /**
+   * Call it with each page that was read after `after`, before using its entries.
+   * @throws {UnavailableError} the engine has lost entries since. After any error, resume from the stored position.
+   */
+  verify(after: Position | 'oldest', page: LogPage): Promise<void>
 }
 
 export interface JoinOptions {

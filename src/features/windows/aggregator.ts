@@ -13,7 +13,7 @@ import { exponentialMs } from '../../core/runtime/backoff.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
 import { stringifyValue } from '../../core/values/json/text.ts'
 import { createIntake, type IntakeStores, type Round } from './intake.ts'
-import { findUnsent, readLogEnds, sendOutputs } from './outputs.ts'
+import { findUnsent, readLogEnds, rewindLogEnds, sendOutputs } from './outputs.ts'
 import { RetentionHold } from './retention-hold.ts'
 import { type Definition, requireSameDefinition, type State, translatePositions } from './state.ts'
 import { claimState } from './storage/segments.ts'
@@ -135,6 +135,12 @@ async function runLoop(
     published = { atMs, openFromMs: committedMs }
   }
 
+  const rewoundEnds = await rewindLogEnds(logs, name, state.ends)
+  if (rewoundEnds !== undefined) {
+    // The next holder must look for the outputs where they are sent now.
+    state.ends = rewoundEnds
+    await save()
+  }
   // First the outputs that the previous holder has committed and may not have sent.
   state.outputs = await findUnsent(logs, state.ends, state.outputs)
   if (!(await send())) return save()

@@ -96,7 +96,7 @@ export async function createIntake(
   async function open(number: number): Promise<Partition> {
     cursors[number] ??= firstCursor()
     time.progressMs[number] ??= beforeAllMs
-    const reader = await openSourcePartition(logs, log, number, cursors[number])
+    const reader = await openSourcePartition({ node, name, log }, logs, number, cursors[number])
     const { next: openedAt } = await logs.read(log, number, 'newest', { limit: 1 })
     const openedAtMs = clock.monotonicMs()
     return {
@@ -131,6 +131,7 @@ export async function createIntake(
   }
   /** When a round last asked for a commit. */
   let changedAtMs = started.monotonicMs
+  let hasNewMarks = partitions.some(({ hasNewMark }) => hasNewMark)
 
   /** Reads a page into the partition's buffer, unless that is full, and notes whether the partition is at its end. */
   async function read(partition: Partition): Promise<void> {
@@ -253,7 +254,9 @@ export async function createIntake(
     state.silentMs = partitions.map(({ activeAtMs }) => Math.max(0, Math.floor(nowMs - activeAtMs)))
     // The silence is committed now and then, so that a restart does not begin the wait for `quietMs` again.
     const isWaiting = holdMs > 0 && windows.size() > 0 && idle.size < partitions.length
-    const hasChanged = count > 0 || (isWaiting && nowMs - changedAtMs >= holdMs / silenceCommits)
+    const isSilenceDue = isWaiting && nowMs - changedAtMs >= holdMs / silenceCommits
+    const hasChanged = count > 0 || isSilenceDue || hasNewMarks
+    hasNewMarks = false
     if (hasChanged) changedAtMs = nowMs
     return { count, hasMore, hasChanged }
   }

@@ -44,6 +44,25 @@ export async function readLogEnds(
   return (await Promise.all(ends)).flat()
 }
 
+/**
+ * A broker that has lost entries may end before these positions, and would never reach them without the unsent outputs.
+ * @returns `undefined` if none has moved.
+ */
+export async function rewindLogEnds(
+  { resume }: LogStore,
+  name: string,
+  ends: readonly LogEnd[],
+): Promise<readonly LogEnd[] | undefined> {
+  if (resume === undefined) return undefined
+  const resumed = await Promise.all(
+    ends.map(async ([log, partition, position]): Promise<LogEnd> => {
+      const { after } = await resume(log, partition, { name, after: position })
+      return [log, partition, after]
+    }),
+  )
+  return resumed.some((end, index) => end[2] !== ends[index]?.[2]) ? resumed : undefined
+}
+
 export async function findUnsent(
   store: LogStore,
   ends: readonly LogEnd[],

@@ -199,6 +199,7 @@ export function encryptedLogs(
     ...(inner.countPartitions && { countPartitions: inner.countPartitions }),
     ...(inner.deleteGroup && { deleteGroup: inner.deleteGroup }),
     ...(inner.onBacklog && { onBacklog: inner.onBacklog }),
+    ...(inner.resume && { resume: inner.resume }),
     ...(inner.translate && { translate: inner.translate }),
     append: async (log, entry) => inner.append(log, cipher.encrypt(log, entry)),
     read: async (log, ...where) => decryptPage(log, await inner.read(log, ...where)),

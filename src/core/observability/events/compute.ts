@@ -25,6 +25,9 @@ const windows: Section = {
   eventsCameLate: warn(
     '{aggregation}: {count} events came after their window had closed; they are in its `late`',
   ),
+  eventsMaybeSkipped: error(
+    '{aggregation}: the broker has lost messages of partition {partition}, and their times do not show which are new; events up to position {position} may not be counted',
+  ),
   eventsRejected: error(
     '{aggregation}: {count} events cannot be counted and are in its `rejected`[; the first is {id}][: {reason}]',
   ),

@@ -4,9 +4,9 @@
  */
 import type { DriverContext } from '../../../core/ports/driver.ts'
 import type { JoinOptions, LogStore } from '../../../core/ports/log-store.ts'
+import type { EntryMark } from '../../shared/logs/entry-marks.ts'
 import { findNewestOffsets, type OffsetLog } from '../../shared/logs/offset-log.ts'
 import { partitionNumbers } from '../../shared/logs/record-groups.ts'
-import type { EntryMark } from '../../shared/logs/tail-guard.ts'
 import type { GroupCoordinator } from './coordinator.ts'
 import type { GroupAddress, GroupClient, GroupOffsets } from './group-client.ts'
 import type { Handover } from './handover.ts'

@@ -10,8 +10,11 @@ import type {
   LogShape,
   LogStore,
   Position,
+  ResumedReader,
+  StoredReader,
 } from '../../../core/ports/log-store.ts'
-import type { EntryMark, TailGuard, TailGuardOptions } from './tail-guard.ts'
+import type { EntryMark, MarkedPartition } from './entry-marks.ts'
+import type { TailGuard, TailGuardOptions } from './tail-guard.ts'
 
 export interface LogEngine extends LogEntries, LogGroups {
   readonly capabilities: LogCapabilities
@@ -52,6 +55,8 @@ export interface LogEntries {
   nowMs?(log: string, partition: number): Promise<number | undefined>
   /** For a group's partition. Present where the engine can lose entries and reuse their positions. */
   guardTail?(options: Omit<TailGuardOptions, 'broker' | 'context'>): TailGuard
+  /** As in `LogStore`. Present with `guardTail`. */
+  resume?(log: string, source: MarkedPartition, reader: StoredReader): Promise<ResumedReader>
   /** Deletes entries beyond the retention limits, or some of them if there are many. Age spares what a holder has not read. */
   sweep(log: string): Promise<void>
   /**

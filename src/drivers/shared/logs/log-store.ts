@@ -10,7 +10,9 @@ import type {
   LogShape,
   LogStore,
   Position,
+  ReadPage,
   StoredEntry,
+  StoredReader,
 } from '../../../core/ports/log-store.ts'
 import { createBatcher, splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
@@ -68,6 +70,7 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
     return log
   }
 
+  const { resume } = engine
   const store: ClosableLogStore = {
     capabilities: engine.capabilities,
     ...(engine.isExisting && { isExisting: engine.isExisting }),
@@ -79,6 +82,16 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
         engine.positionPattern.test(position)
           ? position
           : translate(store, name, partition, position),
+    }),
+    ...(resume && {
+      async resume(name: string, partition: number, reader: StoredReader) {
+        const log = open(name)
+        if (reader.after !== 'oldest')
+          requirePosition('after', reader.after, engine.positionPattern)
+        requirePartition(partition, await log.shapeWith(partition))
+        const read = (after: Position, page: ReadPage) => log.read(partition, after, page)
+        return resume(name, { partition, read }, reader)
+      },
     }),
     ...(engine.holders && {
       onBacklog: (name: string, listener: (backlog: GroupBacklog) => void) =>

@@ -1,32 +1,23 @@
 /**
- * Detects that a broker has lost the tail of a partition, as in a power cut or a restore. It then gives new entries the offsets
- * that a group has passed, so the group must go back.
- *
- * The partition either ends before the group's position, or has refilled. An offset cannot show the second case, so the
- * group keeps a mark, the position and time of the last entry that it has read, and compares it with the entry that is there now.
+ * Moves a group back when its broker has lost the tail of a partition (`entry-marks.ts`). A group delivers at least once, so
+ * it goes back further than it must.
  */
 import type { DriverContext } from '../../../core/ports/driver.ts'
-import type { LogPage, Position, ReadPage, StoredEntry } from '../../../core/ports/log-store.ts'
+import type { LogPage, Position, ReadPage } from '../../../core/ports/log-store.ts'
+import {
+  catchUpMs,
+  differsFromMark,
+  type EntryMark,
+  entryAt,
+  hasForeignTimes,
+  type MarkedBroker,
+  toMark,
+  trustForMs,
+} from './entry-marks.ts'
 import { isAheadOfLog, offsetOf, positionOf } from './offsets.ts'
 
-/** Identifies an entry, even if another one gets its position later. */
-export type EntryMark = Pick<StoredEntry, 'position' | 'appendedAtMs'>
-
-/** The part of `OffsetLog` that the guard uses. */
-interface Broker {
-  bounds(
-    log: string,
-    partitions: readonly number[],
-  ): Promise<readonly { first: number; end: number }[]>
-  offsetAt(log: string, partition: number, timeMs: number): Promise<number>
-  isExisting?(log: string): boolean
-  /** Absent where senders can set the times of entries. */
-  readonly nowMs?: unknown
-  dropCachedEntries?(): void
-}
-
 export interface TailGuardOptions {
-  readonly broker: Broker
+  readonly broker: MarkedBroker
   readonly context: Pick<DriverContext, 'runtime' | 'observer'>
   readonly log: string
   readonly group: string
@@ -40,10 +31,6 @@ export interface TailGuardOptions {
   rewind(position: Position): Promise<void>
 }
 
-/** No broker crashes, restarts and refills within this time, so a busy group compares its mark only this often. */
-const trustForMs = 1_000
-/** A replica that has just become the leader may lag. One that stays short for this long has lost entries. */
-const catchUpMs = 5_000
 /** The clock that gives new entries their times may be behind the one that gave the mark its time. */
 const clockSkewMs = 60_000
 
@@ -92,32 +79,12 @@ export class TailGuard {
     if (nowMs < this.#trustedUntilMs) return true
     const mark = this.#mark
     if (mark === undefined) {
-      const last = await this.#entryAt(after)
+      const last = await entryAt(this.#options, after)
       this.#mark ??= toMark(last)
-    } else if (await this.#differsFrom(mark, after)) return false
+    } else if (await differsFromMark(this.#options, mark, after)) return false
     this.#trustedUntilMs = nowMs + trustForMs
     this.#shortSinceMs = undefined
     return true
-  }
-
-  async #differsFrom(mark: EntryMark, after: Position): Promise<boolean> {
-    const marked = await this.#entryAt(mark.position)
-    if (marked !== undefined && marked.appendedAtMs !== mark.appendedAtMs) return true
-    if (after <= mark.position) return false
-    // The group has seen only other subjects or aborted transactions since its mark.
-    const next = await this.#entryAfter(mark.position)
-    return next !== undefined && next.position <= after
-  }
-
-  async #entryAt(position: Position): Promise<StoredEntry | undefined> {
-    const offset = offsetOf(position) - 1
-    if (offset < 0) return undefined
-    const entry = await this.#entryAfter(positionOf(this.#options.partition, offset))
-    return entry?.position === position ? entry : undefined
-  }
-
-  async #entryAfter(position: Position): Promise<StoredEntry | undefined> {
-    return (await this.#options.read(position, { limit: 1, sizeMax: 1 })).entries[0]
   }
 
   #accept(page: LogPage): LogPage {
@@ -150,8 +117,7 @@ export class TailGuard {
   async #findOffsetBeforeLoss(): Promise<number> {
     const { broker, log, partition } = this.#options
     const mark = this.#mark
-    const hasForeignTimes = broker.isExisting?.(log) === true && broker.nowMs === undefined
-    if (mark !== undefined && !hasForeignTimes) {
+    if (mark !== undefined && !hasForeignTimes(broker, log)) {
       const offset = await broker.offsetAt(log, partition, mark.appendedAtMs - clockSkewMs)
       // Otherwise the entry that has replaced the mark is far older, so the clock was set back.
       if (offset < offsetOf(mark.position)) return offset
@@ -160,6 +126,3 @@ export class TailGuard {
     return bounds?.first ?? 0
   }
 }
-
-const toMark = (entry: StoredEntry | undefined): EntryMark | undefined =>
-  entry && { position: entry.position, appendedAtMs: entry.appendedAtMs }

@@ -3,50 +3,12 @@
  */
 import { expect, test } from 'vitest'
 import { topic } from '../../../../src/api/messaging.ts'
-import type { Driver } from '../../../../src/core/ports/driver.ts'
 import type { HoldfastNode } from '../../../../src/core/ports/node.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { spaceOf } from '../../../../src/drivers/shared/logs/group-records.ts'
-import {
-  type OffsetEntry,
-  type OffsetLog,
-  offsetLogStore,
-} from '../../../../src/drivers/shared/logs/offset-log.ts'
-import { requireWithinLog } from '../../../../src/drivers/shared/logs/offsets.ts'
+import type { OffsetEntry } from '../../../../src/drivers/shared/logs/offset-log.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
-
-/** One partition, whose entries the test can remove. */
-function brokerWith(stored: OffsetEntry[]): Driver<'logs'> {
-  return {
-    name: 'broker',
-    offers: { logs: true },
-    async open(context) {
-      const broker: OffsetLog = {
-        capabilities: { openTransactions: 'own', durability: 'nothing' },
-        declare: async () => ({ partitions: 1, retainMs: 86_400_000, lengthMax: 1_000 }),
-        identity: async () => ({ partitions: 1, id: 'log' }),
-        async append(_, entries) {
-          const appendedAtMs = context.runtime.clock.wallMs()
-          return entries.map(
-            ({ entry }) => stored.push({ entry, offset: stored.length, appendedAtMs }) - 1,
-          )
-        },
-        read: async (log, requests) =>
-          requests.map((request) => {
-            requireWithinLog(log, request, { end: stored.length })
-            const entries = stored.slice(request.offset, request.offset + request.limit)
-            return { entries, next: request.offset + entries.length, missed: false }
-          }),
-        bounds: async () => [{ first: 0, end: stored.length }],
-        offsetAt: async (_, __, timeMs) =>
-          stored.find(({ appendedAtMs }) => appendedAtMs >= timeMs)?.offset ?? stored.length,
-        listen: () => () => {},
-      }
-      const logs = offsetLogStore(broker, context)
-      return { logs, close: () => logs.close() }
-    },
-  }
-}
+import { lossyBroker } from './lossy-broker.ts'
 
 interface Scene {
   /** `old` is an hour older than `a`, `b` and `c`. The group has handled all four. */
@@ -69,7 +31,7 @@ const withGroup = (body: (scene: Scene) => Promise<void>) =>
     const event = (name: string, fields: unknown) => {
       if (name === 'groupRewound') rewinds.push(fields)
     }
-    const newNode = () => another({ logs: brokerWith(stored), observe: [{ event }] })
+    const newNode = () => another({ logs: lossyBroker(() => stored), observe: [{ event }] })
     const sender = newNode()
     const orders = topic<string>(sender, 'orders')
     let consumer = sender
