@@ -1,6 +1,6 @@
 /**
- * Makes virtual time wait for database servers. All work on one passes through the `open` or the `session` of its driver, whether the
- * node or a feature was given that driver. Features keep the object, so these two methods are replaced in place.
+ * Makes virtual time wait for database servers. All work on one passes through the `open`, `session` or `transaction` of its driver,
+ * whether the node or a feature was given that driver. Features keep the object, so these methods are replaced in place.
  */
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
 import type { Driver, DriverContext } from '../../core/ports/driver.ts'
@@ -14,6 +14,7 @@ type Connect = () => Promise<DatabaseSession<unknown>>
 
 interface Database extends Partial<Driver<'database'>> {
   session?: Connect
+  transaction?: (...parameters: unknown[]) => Promise<unknown>
 }
 
 /** The test machines that use each driver. Without one, the driver behaves as before. */
@@ -57,6 +58,7 @@ export class RealDatabases {
     users.set(driver, machines)
     const open = driver.open?.bind(driver)
     const session = driver.session?.bind(driver)
+    const transaction = driver.transaction?.bind(driver)
     if (open !== undefined) {
       driver.open = (context) => {
         const machine = [...machines].find((one) => one.#timeline.clock === context.runtime.clock)
@@ -66,6 +68,17 @@ export class RealDatabases {
     if (session !== undefined) {
       driver.session = () =>
         [...machines].reduce((connect: Connect, one) => () => one.#connect(connect), session)()
+    }
+    if (transaction !== undefined) {
+      driver.transaction = async (...parameters) => {
+        // As in `#connect`, the work may wait for virtual time between its statements.
+        const ends = [...machines].map((one) => one.#pacer.beginRealTime())
+        try {
+          return await transaction(...parameters)
+        } finally {
+          for (const end of ends) end()
+        }
+      }
     }
     return machines
   }

@@ -25,6 +25,23 @@ const engines = {
 
 for (const engine of ['postgres', 'mysql'] as const) {
   suiteOn([engine], `a test node on ${engine}`, () => {
+    test('advance waits for a transaction of the driver', async ({ expect }) => {
+      const { pool, database } = engines[engine]((await newStore(engine)).store)
+      const node = testNode({ database })
+      await node.start()
+      let hasEnded = false
+      const sleeping = database
+        .transaction((tx) => tx.query(`SELECT ${engine === 'mysql' ? 'sleep' : 'pg_sleep'}(0.5)`))
+        .then(() => {
+          hasEnded = true
+        })
+      await node.advance(60_000)
+      expect(hasEnded).toBe(true)
+      await sleeping
+      await node.stop()
+      await pool.end()
+    })
+
     test('advance waits for relays, followers and projections', async ({ expect }) => {
       const { pool, database, connect } = engines[engine]((await newStore(engine)).store)
       await pool.query('CREATE TABLE product (sku varchar(20) PRIMARY KEY)')
