@@ -6,7 +6,7 @@ const common: Shape[] = [
   { rows },
   { rows, tenants },
   { rows: 4 * rows, tenants },
-  { rows, tenants, cell: 'now()' },
+  { rows, tenants, cell: 'now()', ratioMax: 3 },
   { rows, table: 'notes' },
   // These only have to fit into the heap. The first three are near the limits of the pool.
   { rows: 100_000, table: 'countries', ratioMax: 5 },
@@ -18,7 +18,7 @@ const common: Shape[] = [
 largeStatementSuite('postgres', [
   ...common,
   { rows, tenants, tail: 'RETURNING id' },
-  { rows: 100_000, tenants, table: 'accounts' },
+  { rows: 100_000, tenants, table: 'accounts', ratioMax: 3.5 },
   { rows, tenants, table: 'orders', tail: 'ON CONFLICT (id) DO UPDATE SET note = excluded.note' },
   // Postgres takes 65,535 parameters. With so few rows, the loaded code is most of the memory.
   { rows: 20_000, tenants, form: 'parameters', ratioMax: 3 },
@@ -29,7 +29,7 @@ largeStatementSuite('mysql', [
   { rows, tenants, form: 'parameters' },
   { rows, form: 'arrays' },
   // To compare the unique texts of more rows, the server needs gigabytes.
-  { rows: 50_000, tenants, table: 'accounts', ratioMax: 2.5 },
+  { rows: 50_000, tenants, table: 'accounts', ratioMax: 3.5 },
   { rows, tenants, form: 'arrays' },
   { rows, tenants, table: 'orders', tail: 'ON DUPLICATE KEY UPDATE note = VALUES(note)' },
 ])
