@@ -258,7 +258,9 @@ fetch_curator() {
 
 # The servers of the manual's recipes. Their tests compile the programs that start them.
 fetch_eureka() {
-  fetch_jars "$1" org.springframework.cloud:spring-cloud-starter-netflix-eureka-server:5.1.1 org.slf4j:slf4j-api:2.0.20
+  # Maven would take older versions of the first two from nearer dependencies.
+  fetch_jars "$1" org.springframework:spring-context:7.1.1 jakarta.servlet:jakarta.servlet-api:6.1.0 \
+    org.slf4j:slf4j-api:2.0.20 org.springframework.cloud:spring-cloud-starter-netflix-eureka-server:5.1.1
 }
 
 fetch_dubbo() {
