@@ -194,6 +194,9 @@ for (const engine of engines) {
         const routines = new Map(
           [...before.routines, ...expected.routines].map((one) => [one.name, one]),
         )
+        // A dump does not hold the mode in which a procedure was created, and this one only serves its own migration.
+        const helper = before.routines.find(({ name }) => name === 'holdfast_job_add_columns')
+        if (helper) routines.get(helper.name).sql_mode = helper.sql_mode
         expect(new Map(after.routines.map((one) => [one.name, one]))).toEqual(routines)
         expect(await pendingMigrations(driver)).toEqual([])
       },
