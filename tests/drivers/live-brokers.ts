@@ -4,6 +4,7 @@
 import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, expect, onTestFinished } from 'vitest'
@@ -14,6 +15,7 @@ import { outcomeOf } from '../../src/core/errors/errors.ts'
 import type { Driver, PortDrivers } from '../../src/core/ports/driver.ts'
 import type { LogStore } from '../../src/core/ports/log-store.ts'
 import type { HoldfastNode } from '../../src/core/ports/node.ts'
+import { trustForMs } from '../../src/drivers/shared/logs/entry-marks.ts'
 import { holdfast } from '../../src/node/index.ts'
 import type { EngineServer } from '../../src/testing/engines/engine-server.ts'
 import { until } from '../../src/testing/engines/until.ts'
@@ -131,6 +133,23 @@ export async function expectLargeEntries(logs: LogStore, log: string): Promise<v
   expect(found.flat().sort()).toEqual([...'abcdef'])
 }
 
+/** Copies the server's data. @returns a function that restarts the server on that copy. */
+export async function backUp(server: EngineServer, folder: string): Promise<() => Promise<void>> {
+  const copy = `${folder}-copy`
+  onTestFinished(() => rmSync(copy, { recursive: true, force: true }))
+  await server.pause()
+  cpSync(folder, copy, { recursive: true })
+  server.resume()
+  return async () => {
+    await server.kill()
+    rmSync(folder, { recursive: true })
+    cpSync(copy, folder, { recursive: true })
+    // NATS is back within a tenth of a second, which no machine is after a power cut.
+    await sleep(trustForMs)
+    await server.restart()
+  }
+}
+
 /**
  * The server loses two messages that running groups have handled, and new ones get their offsets.
  * @param nodes each uses the topic `restored-INDEX`.
@@ -141,8 +160,6 @@ export async function expectRewindAfterRestore(
   server: EngineServer,
   folder: string,
 ): Promise<void> {
-  const copy = `${folder}-copy`
-  onTestFinished(() => rmSync(copy, { recursive: true, force: true }))
   const groups = nodes.map((node, index) => {
     const events = topic<string>(node, `restored-${index}`, { partitions: 1 })
     const got = new Set<string>()
@@ -161,13 +178,8 @@ export async function expectRewindAfterRestore(
   }
   await Promise.all(nodes.map((node) => node.start()))
   await sendAndAwait('kept')
-  await server.pause()
-  cpSync(folder, copy, { recursive: true })
-  server.resume()
+  const restore = await backUp(server, folder)
   await sendAndAwait('lost 1', 'lost 2')
-  await server.kill()
-  rmSync(folder, { recursive: true })
-  cpSync(copy, folder, { recursive: true })
-  await server.restart()
+  await restore()
   await sendAndAwait('new 1', 'new 2', 'new 3')
 }

@@ -1,12 +1,11 @@
 /** An aggregation on a NATS server that is restored from a copy of its data. */
-import { cpSync, rmSync } from 'node:fs'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { aggregation, sum, tumbling } from '../../../src/api/compute.ts'
 import { topic } from '../../../src/api/messaging.ts'
 import { engineSuiteWith, natsServer } from '../../../src/api/testing/engines.ts'
 import { nats } from '../../../src/drivers/nats/driver.ts'
 import { until } from '../../../src/testing/engines/until.ts'
-import { brokerNodes, natsConnection, patience } from '../../drivers/live-brokers.ts'
+import { backUp, brokerNodes, natsConnection, patience } from '../../drivers/live-brokers.ts'
 
 const nodeOn = brokerNodes('test')
 
@@ -15,8 +14,6 @@ engineSuiteWith(describe, { controlled: true })('nats', 'an aggregation on NATS'
     const server = await natsServer()
     onTestFinished(() => server.stop())
     const [, folder = ''] = /Store Directory: +"(.+)"/.exec(server.log()) ?? []
-    const copy = `${folder}-copy`
-    onTestFinished(() => rmSync(copy, { recursive: true, force: true }))
     const events: string[] = []
     const node = nodeOn({ logs: nats(await natsConnection(server.url)) }, events)
     const sales = topic<{ atMs: number; cents: number }>(node, 'sales', { partitions: 1 })
@@ -41,18 +38,13 @@ engineSuiteWith(describe, { controlled: true })('nats', 'an aggregation on NATS'
     await sell(0, 7)
     await sell(1_000, 1)
     await expect.poll(() => revenue.group('test').stats(), patience).toMatchObject({ members: 1 })
-    await server.pause()
-    cpSync(folder, copy, { recursive: true })
-    server.resume()
+    const restore = await backUp(server, folder)
     await sell(1_000, 10)
     // It closes the first window, whose result shows that the lost sales are in the checkpoint.
     await sell(2_000, 0)
     await expect.poll(() => results.get(0), patience).toBe(7)
 
-    await server.kill()
-    rmSync(folder, { recursive: true })
-    cpSync(copy, folder, { recursive: true })
-    await server.restart()
+    await restore()
     for (const cents of [100, 1_000, 10_000]) await sell(1_000, cents)
     await sell(9_000, 0)
     await expect.poll(() => results.has(1_000), patience).toBe(true)
