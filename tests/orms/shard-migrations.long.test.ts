@@ -58,7 +58,8 @@ const runners = {
     })
   },
   async kysely({ isPostgres, pool }) {
-    const { Kysely, PostgresDialect, MysqlDialect, sql, Migrator } = await import('kysely')
+    const { Kysely, PostgresDialect, MysqlDialect, sql } = await import('kysely')
+    const { Migrator } = await import('kysely/migration')
     const db = new Kysely({
       dialect: isPostgres ? new PostgresDialect({ pool }) : new MysqlDialect({ pool: pool.pool }),
     })
