@@ -125,7 +125,8 @@ engineSuite('opensearch', 'search on OpenSearch', () => {
     const client = new Client({ node: server.url })
     onTestFinished(() => client.close())
     await using node = holdfast({ namespace: 'test', search: opensearch(client) })
-    await expectRankingOfOneIndex(node, 4) // Lucene computes with 32 bits
+    // Lucene computes with 32 bits, and omits the constant factor k1 + 1.
+    await expectRankingOfOneIndex(node, { digits: 4, scale: 2.2 })
     await expectTextCases(node)
     await expectPhrasesInEarlierIndex(node, client)
     const index = searchIndex(node, 'products', definition)

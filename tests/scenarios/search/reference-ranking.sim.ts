@@ -38,7 +38,10 @@ function referenceScores(
 }
 
 /** For 100 queries, four shards give the ids, order and scores of one shard, and both those of the reference. */
-export async function expectRankingOfOneIndex(node: HoldfastNode, digits = 10): Promise<void> {
+export async function expectRankingOfOneIndex(
+  node: HoldfastNode,
+  { digits = 10, scale = 1 }: { digits?: number; scale?: number } = {},
+): Promise<void> {
   const documents = corpus()
   const options = {
     schema: z.object({ text: z.string() }),
@@ -58,8 +61,8 @@ export async function expectRankingOfOneIndex(node: HoldfastNode, digits = 10): 
     const best = [...scores.values()].sort((first, second) => second - first).slice(0, 10)
     expect([found.total, found.hits.length]).toEqual([scores.size, best.length])
     for (const [rank, { id, score }] of found.hits.entries()) {
-      expect(score).toBeCloseTo(Number(scores.get(id)), digits)
-      expect(score).toBeCloseTo(Number(best[rank]), digits)
+      expect(score * scale).toBeCloseTo(Number(scores.get(id)), digits)
+      expect(score * scale).toBeCloseTo(Number(best[rank]), digits)
     }
   }
 }
