@@ -11,6 +11,7 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { chart } from './chart.mjs'
 import { groups } from './comparisons.mjs'
+import { writePage } from './page.mjs'
 import { summarize, tableOf } from './table.mjs'
 
 const runsMin = 3
@@ -103,17 +104,6 @@ function measureOnQuietHost(group) {
   }
 }
 
-function writePage(text) {
-  const path = inRoot('docs/benchmarks.md')
-  const page = readFileSync(path, 'utf8')
-  const generated = /(<!-- npm run bench -->\n).*?(<!-- end -->)/s
-  if (!generated.test(page)) throw new Error(`${path} has no place for the table`)
-  writeFileSync(
-    path,
-    page.replace(generated, (_, start, end) => `${start}\n${text}\n\n${end}`),
-  )
-}
-
 run(process.execPath, ['scripts/build/build.mjs', '--if-stale', '--complete'])
 const versions = installPeers()
 const selected = groups.filter(({ title }) => new RegExp(only ?? '', 'i').test(title))
@@ -151,6 +141,6 @@ if (failed.size > 0) {
   console.error(`The page was not written: the load was above ${loadMax} before the run.`)
   process.exitCode = 1
 } else if (isWhole) {
-  writePage(`${tableOf(measured)}\n\n${footer}`)
+  writePage('npm run bench', `${tableOf(measured)}\n\n${footer}`)
   writeFileSync(inRoot('docs/images/benchmarks.svg'), chart(measured, caption))
 }

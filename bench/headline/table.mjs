@@ -1,7 +1,7 @@
 /** Turns the figures of several runs into the rows of the headline table. */
 const costUnits = ['µs', 'ms', 's', 'MB']
 
-function median(values) {
+export function median(values) {
   const sorted = values.toSorted((one, other) => one - other)
   return (sorted[(sorted.length - 1) >> 1] + sorted[sorted.length >> 1]) / 2
 }

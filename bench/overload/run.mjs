@@ -1,24 +1,29 @@
 // Useful work against load: the calls that succeed within their timeout, as a share of the server's capacity.
 //
-//   npm run build && node bench/overload/run.mjs [--only REGEXP] [--loads 2,10]
+//   npm run build && node bench/overload/run.mjs [--runs 3] [--only REGEXP] [--loads 2,10]
 //
 // Calls arrive at a steady rate and do not wait for replies. Each load has a new server. It gets half its capacity for a second, and then
-// the load at once. The successes of the last seconds count. The table is in Markdown, and the run takes under three minutes.
+// the load at once. The successes of the last seconds count. A run takes under three minutes. Three whole runs write their medians
+// to docs/benchmarks.md, as a table and a chart.
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { writePage } from '../headline/page.mjs'
+import { median } from '../headline/table.mjs'
+import { chart } from './chart.mjs'
 import { capacity, contestants, timeoutMs } from './contestants.mjs'
 
 const settleMs = 9_000
 const countMs = 3_000
 const text = { type: 'string', default: '' }
 const { values } = parseArgs({
-  options: { only: text, loads: text, role: text, row: text, folder: text },
+  options: { runs: text, only: text, loads: text, role: text, row: text, folder: text },
 })
+const runs = Number(values.runs || 1)
 const loads = (values.loads || '0.5,1,2,5,10').split(',').map(Number)
 
 async function arrive(perSecond, forMs, call) {
@@ -69,26 +74,44 @@ async function runGroup(row, group, folder, redisUrl) {
   }
 }
 
-async function compare() {
+const lineOf = (row, shares) =>
+  `| ${row} | ${shares.map((share) => `${Math.round(100 * share)} %`).join(' | ')} |`
+
+/** @returns for each row, the useful work at each load. */
+async function runOnce() {
   const { redisServer } = await import('holdfast/testing/engines')
   const redis = await redisServer()
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-overload-'))
-  console.log(`| calls | ${loads.map((load) => `${load} ×`).join(' | ')} |`)
-  console.log(`| --- |${' --: |'.repeat(loads.length)}`)
+  const shares = {}
   try {
     for (const [row, { runsApart }] of Object.entries(contestants)) {
       if (!new RegExp(values.only).test(row)) continue
       const groups = runsApart ? loads.map((load) => [load]) : [loads]
-      const runs = groups.map((group) => runGroup(row, group, folder, redis.url))
-      const shares = (await Promise.all(runs)).flat()
-      const cells = shares.map((share) => `${Math.round(100 * share)} %`)
-      console.log(`| ${row} | ${cells.join(' | ')} |`)
+      const running = groups.map((group) => runGroup(row, group, folder, redis.url))
+      shares[row] = (await Promise.all(running)).flat()
+      console.error(lineOf(row, shares[row]))
     }
-    console.log(`\nload average: ${loadavg()[0].toFixed(1)}`)
   } finally {
     await redis.stop()
     rmSync(folder, { recursive: true, force: true })
   }
+  return shares
+}
+
+async function compare() {
+  const results = []
+  while (results.length < runs) results.push(await runOnce())
+  const mediansOf = (row) => loads.map((_, at) => median(results.map((run) => run[row][at])))
+  const shares = Object.fromEntries(Object.keys(results[0]).map((row) => [row, mediansOf(row)]))
+  const table = [
+    `| calls | ${loads.map((load) => `${load} ×`).join(' | ')} |`,
+    `| --- |${' --: |'.repeat(loads.length)}`,
+    ...Object.keys(shares).map((row) => lineOf(row, shares[row])),
+  ].join('\n')
+  console.log(`\n${table}\n\nload average: ${loadavg()[0].toFixed(1)}`)
+  if (runs < 3 || values.only !== '' || values.loads !== '') return
+  writePage('overload', `${table}\n\nMedians of ${runs} runs on Node ${process.versions.node}.`)
+  writeFileSync(new URL('../../docs/images/overload.svg', import.meta.url), chart(shares, loads))
 }
 
 const { serve, connect } = contestants[values.row] ?? {}
