@@ -4,13 +4,13 @@
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as passMs } from 'node:timers/promises'
 import { holdfast } from 'holdfast'
 import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { queue } from 'holdfast/messaging'
-import { loadSqlite } from 'holdfast/runtime/nodejs'
 import { Redis } from 'ioredis'
 import pg from 'pg'
 
@@ -141,7 +141,6 @@ async function pgBoss({ url }) {
 
 /** The floor: a bare table in the caller's own thread; one synced commit a turn stores, deletes and claims. */
 function bareTable(path) {
-  const { DatabaseSync } = createRequire(import.meta.url)(loadSqlite().name)
   const db = new DatabaseSync(path)
   db.exec('pragma journal_mode = wal; pragma synchronous = full')
   db.exec('create table q (id integer primary key, taken int not null default 0, body)')
