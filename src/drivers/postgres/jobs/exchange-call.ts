@@ -272,6 +272,9 @@ function parseGroupCounts({ rate, groups, ...totals }: GroupCountsRow): SurveyRe
   }
 }
 
+/** A store may use these fields to save work. Postgres has no use for them. */
+const ignoredHints: ReadonlySet<string> = new Set<keyof JobWrite>(['knownLength', 'padding'])
+
 /** @returns the parameters of `holdfast_job_append`, or `undefined` unless the requests consist of a single append. */
 export function toAppendValues(
   scopeOf: ScopeOf,
@@ -285,7 +288,10 @@ export function toAppendValues(
 
   const { id, lease, receipt, attempt = null, entries = [], output, ...otherFields } = write
   if (!lease || !receipt || output?.length) return undefined
-  if (Object.values(otherFields).some((value) => value !== undefined)) return undefined
+  const needsMore = Object.entries(otherFields).some(
+    ([field, value]) => value !== undefined && !ignoredHints.has(field),
+  )
+  if (needsMore) return undefined
   const [entry, secondEntry] = entries
   if (!entry || secondEntry || entry.key !== undefined) return undefined
   return [scopeOf(name) + id, lease, receipt, attempt, entry.value]

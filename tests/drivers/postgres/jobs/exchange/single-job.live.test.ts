@@ -1,5 +1,8 @@
 /** What Postgres skips when a worker runs one job at a time. The server counts function calls and lists the tables in use. */
-import { Client } from 'pg'
+import { holdfast } from 'holdfast'
+import { postgres } from 'holdfast/drivers/postgres'
+import { workflow } from 'holdfast/jobs'
+import { Client, Pool } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { engineSuiteWith, postgresServer } from '../../../../../src/api/testing/engines.ts'
 import { schemaStatements } from '../../../../../src/core/runtime/migrations/sql-statements.ts'
@@ -122,4 +125,28 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
     await exchange({ writes: [{ ...end, seen: 1 }] })
     expect(await countCalls('holdfast_job_sync_v2')).toBe(before + 1)
   })
+
+  it.each([1, 100_000])(
+    'stores each step of a lone run with the shortcut, given an input of %i characters',
+    async (length) => {
+      await client.query('drop schema public cascade; create schema public')
+      await client.query('create extension pg_stat_statements; select pg_stat_statements_reset()')
+      const pool = new Pool({ connectionString: server.url })
+      const node = holdfast({ namespace: 'test', jobs: postgres(pool), observe: [] })
+      try {
+        const order = workflow(node, 'order', {}, async (_, flow) => {
+          for (const name of 'abc') await flow.step(name, () => name)
+        })
+        await node.start()
+        await order.run('x'.repeat(length))
+      } finally {
+        await node.stop()
+        await pool.end()
+      }
+      const { rows } = await client.query(
+        "select calls::int from pg_stat_statements where query like 'select holdfast\\_job\\_append%'",
+      )
+      expect(rows).toEqual([{ calls: 3 }])
+    },
+  )
 })
