@@ -19,24 +19,34 @@ export function sharedAbortController(): AbortController {
   return controller
 }
 
-const abortListeners = new WeakMap<AbortSignal, Set<() => void>>()
+/**
+ * In V8, an entry that has left a busy Set stays reachable until the next full collection. So an entry lets go of its listener,
+ * which would otherwise keep a whole finished call alive.
+ */
+interface Subscription {
+  listener: (() => void) | undefined
+}
+
+const subscriptionsBySignal = new WeakMap<AbortSignal, Set<Subscription>>()
 
 /**
  * Listens to a user's signal, which many calls may share, through a single event listener.
  * @returns a function that unsubscribes.
  */
 export function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  const listeners = abortListeners.get(signal) ?? new Set()
-  abortListeners.set(signal, listeners.add(listener))
-  if (listeners.size === 1) signal.addEventListener('abort', notifyListeners)
+  const subscription: Subscription = { listener }
+  const subscriptions = subscriptionsBySignal.get(signal) ?? new Set()
+  subscriptionsBySignal.set(signal, subscriptions.add(subscription))
+  if (subscriptions.size === 1) signal.addEventListener('abort', notifyListeners)
   return () => {
-    listeners.delete(listener)
-    if (listeners.size === 0) signal.removeEventListener('abort', notifyListeners)
+    subscription.listener = undefined
+    subscriptions.delete(subscription)
+    if (subscriptions.size === 0) signal.removeEventListener('abort', notifyListeners)
   }
 }
 
 function notifyListeners(this: AbortSignal): void {
-  for (const listener of abortListeners.get(this) ?? []) listener()
+  for (const { listener } of subscriptionsBySignal.get(this) ?? []) listener?.()
 }
 
 /** Of Holdfast, axios and Connect. */
