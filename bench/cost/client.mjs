@@ -58,6 +58,9 @@ async function runSlice() {
   }
 }
 
-process.on('message', async () => process.send(await runSlice()))
+process.on('message', async ({ collectsFirst }) => {
+  if (collectsFirst) globalThis.gc()
+  process.send(await runSlice())
+})
 process.on('disconnect', () => process.exit())
 process.send({})

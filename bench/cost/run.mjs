@@ -30,7 +30,7 @@ const builds = [project, beside in releases ? builtRelease(releases[beside]) : r
 const warmUpSlices = 60
 const timeRatioMin = 0.9
 // Only the main thread is measured. It collects all garbage, but leaves the optimizing compiler, whose bursts are no cost of an operation, to others.
-const execArgv = ['--single-threaded-gc']
+const execArgv = ['--single-threaded-gc', '--expose-gc']
 
 // Children inherit both. In the batch class, a process that wakes does not interrupt the one that runs.
 execFileSync('taskset', ['-cp', String(availableParallelism() - 1), String(process.pid)])
@@ -49,9 +49,9 @@ async function start(build, name) {
   })
   await once(client, 'message')
   return {
-    async runSlice() {
+    async runSlice(collectsFirst) {
       const beforeUs = await server.cpuUs()
-      client.send({})
+      client.send({ collectsFirst })
       const [cost] = await once(client, 'message')
       return { ...cost, serverUs: (await server.cpuUs()) - beforeUs }
     },
@@ -68,7 +68,8 @@ async function runRound(name) {
   const results = builds.map(() => [])
   for (let slice = -warmUpSlices; slice < Number(slices); slice += 1) {
     for (const index of slice % 2 === 0 ? [0, 1] : [1, 0]) {
-      const cost = await contestants[index].runSlice()
+      // A process that has run for long has its lasting objects in the old generation, where they can keep young garbage alive.
+      const cost = await contestants[index].runSlice(slice === -warmUpSlices / 2)
       if (slice >= 0) results[index].push(cost)
     }
   }
