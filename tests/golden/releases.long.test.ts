@@ -3,11 +3,18 @@ import { describe, expect, test } from 'vitest'
 import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { expectedOf } from './expected.mjs'
 import { isAtLeast } from './program/kinds.mjs'
-import { builtRelease, newStore, project, releases, runProgram, writeStore } from './stores.mjs'
+import {
+  builtRelease,
+  liveEngines,
+  newStore,
+  project,
+  releases,
+  runProgram,
+  writeStore,
+} from './stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
-const engines = ['etcd', 'zookeeper', 'rabbitmq', 'nats', 'kafka', 's3', 'opensearch']
-const since02 = engines.map((engine) => ({ engine }))
+const since02 = liveEngines.map((engine) => ({ engine }))
 const since03 = [
   { engine: 'mysql' },
   { engine: 'kafka', options: { groups: 'kafka' } },

@@ -22,6 +22,9 @@ export const releases = {
   0.6: 'af20c5f04d1669e0a76dfc8f783219dcb1864663',
 }
 
+/** These have no dumps. A release's own build writes to a live server. */
+export const liveEngines = ['etcd', 'zookeeper', 'rabbitmq', 'nats', 'kafka', 's3', 'opensearch']
+
 /** The commit of the only release that may run beside this one. */
 export const previousRelease = Object.values(releases).at(-1)
 

@@ -3,7 +3,7 @@ import { describe, type TestContext, test } from 'vitest'
 import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { dumpedEngines, loadDump, saveDump } from './dumps.mjs'
 import { expectedOf } from './expected.mjs'
-import { newStore, project, runProgram, writeStore } from './stores.mjs'
+import { liveEngines, newStore, project, runProgram, writeStore } from './stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 
@@ -25,5 +25,5 @@ const readsBack = (engine: string) =>
   })
 
 for (const engine of ['sqlite', 'cluster']) readsBack(engine)
-for (const engine of ['redis', 'postgres', 'mariadb', 'mysql'] as const)
+for (const engine of ['redis', 'postgres', 'mariadb', 'mysql', ...liveEngines])
   engineSuite(engine, 'a server', () => void readsBack(engine))

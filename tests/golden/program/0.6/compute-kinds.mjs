@@ -29,64 +29,72 @@ const listed = fold({
   result: (values) => [...values].sort().join(),
 })
 
+/** A value names the process that read its event, so `write` shows that it came from the checkpoint. */
+const openWindows = {
+  needs: ['logs', 'records', 'leases'],
+  isWrittenFirst: true,
+  expected: {
+    sliding: { 40: '21 write,31 write,35 read', 50: '31 write,35 read' },
+    sessions: { 47: { count: 4, values: '11 write,21 write,31 write,35 read' } },
+    chained: { 40: '20 write,30 write' },
+  },
+  define({ newNode, mode }) {
+    const node = newNode({ namespace: 'windows' })
+    const clicks = topic(node, 'clicks', { partitions: 1, retainMs: 10 * yearMs })
+    const results = { sliding: {}, sessions: {}, chained: {} }
+    function define(name, from, at, options) {
+      const value = (event) => `${secondOf(at(event))} ${mode}`
+      const timing = { lateMaxMs: 0, quietMs: Number.POSITIVE_INFINITY, ttlMs: 5_000 }
+      const defined = aggregation(node, name, {
+        from,
+        at,
+        value,
+        summary: listed,
+        ...timing,
+        ...options,
+      })
+      defined.group(mode, { start: 'oldest' }).consume((result) => {
+        results[name][secondOf(result.end)] = result.value
+      })
+      return defined
+    }
+    const slices = define('sliding', clicks, ({ atMs }) => atMs, {
+      window: sliding({ sizeMs: 20_000, everyMs: 10_000 }),
+    })
+    define('sessions', clicks, ({ atMs }) => atMs, {
+      window: sessionWindow({ gapMs: 12_000 }),
+      summary: { count: count(), values: listed },
+    })
+    define('chained', slices, ({ end }) => end, { window: tumbling({ sizeMs: 20_000 }) })
+    const send = (...seconds) =>
+      clicks.sendAll(seconds.map((second) => ({ payload: { atMs: startMs + second * 1_000 } })))
+    return {
+      // Results are sent after the commit of their checkpoint.
+      async write() {
+        await send(-2, 11, 21, 31)
+        await until(() => results.sessions[10] && results.chained[20])
+      },
+      async read() {
+        await send(35, 99)
+        const { sliding: windows, sessions, chained } = results
+        await until(() => windows[40] && windows[50] && sessions[47] && chained[40])
+        return {
+          sliding: { 40: windows[40], 50: windows[50] },
+          sessions: { 47: sessions[47] },
+          chained: { 40: chained[40] },
+        }
+      },
+    }
+  },
+}
+
 export const kinds = {
-  // A value names the process that read its event, so `write` shows that it came from the checkpoint.
-  'open windows and sessions, and an aggregation of their results': {
-    needs: ['logs', 'records', 'leases'],
-    isWrittenFirst: true,
-    expected: {
-      sliding: { 40: '21 write,31 write,35 read', 50: '31 write,35 read' },
-      sessions: { 47: { count: 4, values: '11 write,21 write,31 write,35 read' } },
-      chained: { 40: '20 write,30 write' },
-    },
-    define({ newNode, mode }) {
-      const node = newNode({ namespace: 'windows' })
-      const clicks = topic(node, 'clicks', { partitions: 1, retainMs: 10 * yearMs })
-      const results = { sliding: {}, sessions: {}, chained: {} }
-      function define(name, from, at, options) {
-        const value = (event) => `${secondOf(at(event))} ${mode}`
-        const timing = { lateMaxMs: 0, quietMs: Number.POSITIVE_INFINITY, ttlMs: 5_000 }
-        const defined = aggregation(node, name, {
-          from,
-          at,
-          value,
-          summary: listed,
-          ...timing,
-          ...options,
-        })
-        defined.group(mode, { start: 'oldest' }).consume((result) => {
-          results[name][secondOf(result.end)] = result.value
-        })
-        return defined
-      }
-      const slices = define('sliding', clicks, ({ atMs }) => atMs, {
-        window: sliding({ sizeMs: 20_000, everyMs: 10_000 }),
-      })
-      define('sessions', clicks, ({ atMs }) => atMs, {
-        window: sessionWindow({ gapMs: 12_000 }),
-        summary: { count: count(), values: listed },
-      })
-      define('chained', slices, ({ end }) => end, { window: tumbling({ sizeMs: 20_000 }) })
-      const send = (...seconds) =>
-        clicks.sendAll(seconds.map((second) => ({ payload: { atMs: startMs + second * 1_000 } })))
-      return {
-        // Results are sent after the commit of their checkpoint.
-        async write() {
-          await send(-2, 11, 21, 31)
-          await until(() => results.sessions[10] && results.chained[20])
-        },
-        async read() {
-          await send(35, 99)
-          const { sliding: windows, sessions, chained } = results
-          await until(() => windows[40] && windows[50] && sessions[47] && chained[40])
-          return {
-            sliding: { 40: windows[40], 50: windows[50] },
-            sessions: { 47: sessions[47] },
-            chained: { 40: chained[40] },
-          }
-        },
-      }
-    },
+  'open windows and sessions, and an aggregation of their results': openWindows,
+  // A broker can lose its last entries, so since 0.7 a cursor there has a mark of the last one that it has read.
+  'open windows of a topic on a broker': {
+    ...openWindows,
+    needs: ['logs'],
+    not: ['sqlite', 'postgres', 'mariadb', 'mysql', 'redis', 'cluster'],
   },
   // The reader has one more file, so it must use the stored pages.
   'batch jobs with pages of files': {

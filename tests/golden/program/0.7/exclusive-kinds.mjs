@@ -1,4 +1,5 @@
 /** The keys of `flow.exclusive`. See `../store-kinds.mjs` for the form. */
+import { refuse } from 'holdfast'
 import { workflow } from 'holdfast/jobs'
 import { decadesMs } from '../0.3/shared.mjs'
 import { until } from '../waiting.mjs'
@@ -33,6 +34,41 @@ export const kinds = {
           await turns.signal('holder', 'go', null)
           await turns.wait('newcomer')
           return log
+        },
+      }
+    },
+  },
+  'a workflow that awaits a key for its compensation': {
+    needs: ['jobs'],
+    expected: { log: ['released', 'undone'], status: 'failed' },
+    define({ node }) {
+      const log = []
+      const compensate = () => void log.push('undone')
+      const options = { retainMs: decadesMs, ttlMs: 5_000 }
+      const sales = workflow(node, 'sale', options, async (_, flow) => {
+        if (flow.id === 'holder') return flow.exclusive('shelf', () => flow.waitForSignal('go'))
+        await flow.exclusive('shelf', () => flow.step('reserve', () => {}, { compensate }))
+        await flow.waitForSignal('go')
+        await flow.step('charge', () => refuse('declined'))
+      })
+      async function untilSuspended(id, steps) {
+        await until(async () => (await sales.find(id)).steps.length >= steps)
+        await until(async () => (await sales.stats()).inFlight === 0)
+      }
+      return {
+        async write() {
+          await sales.begin(null, { id: 'buyer' })
+          await untilSuspended('buyer', 3)
+          await sales.begin(null, { id: 'holder' })
+          await untilSuspended('holder', 2)
+          await sales.signal('buyer', 'go', null)
+          await until(async () => (await sales.find('buyer')).status === 'compensating')
+          await untilSuspended('buyer', 4)
+        },
+        async read() {
+          log.push('released')
+          await sales.signal('holder', 'go', null)
+          return { log, status: (await sales.wait('buyer')).status }
         },
       }
     },
