@@ -1,9 +1,9 @@
 /**
  * Jobs under the load of a typical service (`workload.mjs`), beside BullMQ, pg-boss, Graphile Worker and Sidequest. First each contestant runs
- * at its highest rate. Then all run at half the rate of the slowest, or only at `--rate`, for latency and memory. A figure is the
- * median of alternating rounds, after one that warms up.
+ * at its highest rate. Then those that match `--steady` run at half the rate of their slowest, or only at `--rate`, for latency and memory.
+ * A figure is the median of alternating rounds, after one that warms up.
  *
- *   node bench/realistic/run.mjs [--only REGEXP] [--rounds 3] [--seconds 5] [--rate JOBS_PER_SECOND | --saturated-only]
+ *   node bench/realistic/run.mjs [--only REGEXP] [--steady REGEXP] [--rounds 3] [--seconds 5] [--rate JOBS_PER_SECOND | --saturated-only]
  */
 import { parseArgs } from 'node:util'
 import { record } from '../headline/results.mjs'
@@ -12,9 +12,10 @@ import { contestants } from './contestants.mjs'
 import { deploy } from './deployment.mjs'
 
 const text = (value) => ({ type: 'string', default: value })
-const { only, rounds, seconds, rate, ...flags } = parseArgs({
+const { only, steady, rounds, seconds, rate, ...flags } = parseArgs({
   options: {
     only: text(''),
+    steady: text(''),
     rounds: text('3'),
     seconds: text('5'),
     rate: text(''),
@@ -67,6 +68,8 @@ for (const [engine, ofEngine] of Object.entries(contestants)) {
     ? []
     : await compare(engine, names, 'saturated', (one, s) => one.saturate(s))
   if (flags['saturated-only']) continue
-  const perSecond = Number(rate) || Math.min(...saturated.map((one) => one.perSecond)) / 2
-  await compare(engine, names, 'steady', (one, s) => one.runAtRate(s, perSecond))
+  const isSteady = (_, index) => new RegExp(steady).test(names[index])
+  const rates = saturated.filter(isSteady).map((one) => one.perSecond)
+  const perSecond = Number(rate) || Math.min(...rates) / 2
+  await compare(engine, names.filter(isSteady), 'steady', (one, s) => one.runAtRate(s, perSecond))
 }
