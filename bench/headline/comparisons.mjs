@@ -11,6 +11,7 @@ const onRedis = 'holdfast on Redis'
 const uncoordinated = 'the same calls without a coordinator'
 const plainSql = 'plain SQL'
 const bareClient = 'the bare client'
+const mysqlSubjects = ['workflow', 'saga', 'lock', 'idempotency', 'counter', 'limit', 'outbox']
 
 /** @param peers are all compared by their rate, and the first also by its costs. */
 // biome-ignore format: one row on each line
@@ -34,7 +35,7 @@ export const groups = [
   realistic('MySQL', ['Sidequest']),
   {
     title: 'Features on MySQL',
-    command: ['peers/mysql.mjs'],
+    command: ['peers/mysql.mjs', '--measure', [...mysqlSubjects.map((subject) => `${subject} by 32`), 'workflow by 1', 'lock by 1', 'outbox by 1'].join()],
     rows: [
       ['lock cycles, 32 callers', 'lock by 32: perSecond', 'Holdfast', 'verrou', 2],
       ['rate limits, 32 callers', 'limit by 32: perSecond', 'Holdfast', 'rate-limiter-flexible', 2],
@@ -48,7 +49,7 @@ export const groups = [
       ['of a workflow, one caller', 'workflow by 1', 'Holdfast', plainSql, 1 / 3],
       ['of a lock cycle, one caller', 'lock by 1', 'Holdfast', plainSql, 1 / 1.2],
       ['of an outbox message, one caller', 'outbox by 1', 'Holdfast', plainSql, 1 / 2.5],
-      ...['workflow', 'saga', 'lock', 'idempotency', 'counter', 'limit', 'outbox'].map((subject) => [`processor time, 32 callers: ${subject}`, `${subject} by 32`, 'Holdfast', 'Holdfast on Postgres', 0.5]),
+      ...mysqlSubjects.map((subject) => [`processor time, 32 callers: ${subject}`, `${subject} by 32`, 'Holdfast', 'Holdfast on Postgres', 0.5]),
     ],
   },
   {
@@ -63,7 +64,7 @@ export const groups = [
   },
   {
     title: 'Queues',
-    command: ['queue/run.mjs'],
+    command: ['queue/run.mjs', '--only', 'senders (?!Postgres,BullMQ)|handlers (Redis,|Postgres)|second Redis'],
     rows: [
       ['sent and handled, 16 senders, Redis', sent, 'Redis', 'BullMQ', 5.3],
       ['sent and handled, 16 senders, Postgres', sent, 'Postgres', 'graphile-worker'],
