@@ -187,6 +187,7 @@ export async function openBank(engine: Engine, serverUrl: string) {
     for (const { wires, events } of [first, other]) {
       await wires.crash()
       wires.heal()
+      wires.forgetUse()
       events.length = 0
     }
     for (const { database, rollback } of await prepared())

@@ -221,6 +221,8 @@ export function createWires(engine: Engine, urls: Record<string, string>, admin)
       wires.hook = (statement) => statement.send()
       wires.down.clear()
     },
+    /** A test may end just as a recovery kills a connection that has been returned. The next one must not check that. */
+    forgetUse: (): void => used.clear(),
     /** What is wrong with the connections that have been used since the last call, and are still open. */
     async flaws(): Promise<string[]> {
       await settle()
