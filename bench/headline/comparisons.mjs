@@ -17,7 +17,7 @@ const mysqlSubjects = ['workflow', 'saga', 'lock', 'idempotency', 'counter', 'li
 // biome-ignore format: one row on each line
 const realistic = (engine, [peer, ...others], memoryAim) => ({
   title: `A realistic load on ${engine}`,
-  command: ['realistic/run.mjs', '--only', `^(${['Holdfast', peer, ...others].join('|')}) on ${engine}`, '--steady', `Holdfast|${peer}`, '--seconds', '4'],
+  command: ['realistic/run.mjs', '--only', `^(${['Holdfast', peer, ...others].join('|')}) on ${engine}`, '--steady', `Holdfast|${peer}`, '--seconds', '3'],
   rows: [
     ['highest sustained rate', `${engine}, saturated: perSecond`, 'Holdfast', peer, 2],
     ...others.map((other) => ['the same', `${engine}, saturated: perSecond`, 'Holdfast', other, 2]),
