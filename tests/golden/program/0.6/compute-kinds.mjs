@@ -90,7 +90,7 @@ const openWindows = {
 
 export const kinds = {
   'open windows and sessions, and an aggregation of their results': openWindows,
-  // A broker can lose its last entries, so since 0.7 a cursor there has a mark of the last one that it has read.
+  // A broker can lose its last entries, so a cursor there has a mark of the last one that it has read.
   'open windows of a topic on a broker': {
     ...openWindows,
     needs: ['logs'],
