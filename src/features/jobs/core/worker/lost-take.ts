@@ -36,15 +36,14 @@ export async function recoverLostTake(
     isNewestFirst: true,
     limit: 32,
   }
-  const list = async (): Promise<JobListing | undefined> => {
-    if (runtime.clock.monotonicMs() - sentAtMs >= options.ttlMs) return undefined
-    return id === undefined ? store.list(name, page) : { jobs: await store.get(name, [id]) }
-  }
+  const list = async (): Promise<JobListing> =>
+    id === undefined ? store.list(name, page) : { jobs: await store.get(name, [id]) }
+  const hasExpired = (): boolean => runtime.clock.monotonicMs() - sentAtMs >= options.ttlMs
+  const retryOptions = { ...retry, stream: 'job-worker', isFinal: hasExpired }
   for (;;) {
-    // Each failure has been reported as an outage.
-    const listing = await retryUntilDone(runtime, { ...retry, stream: 'job-worker' }, list).catch(
-      () => undefined,
-    )
+    if (hasExpired()) return []
+    // The outage has been reported.
+    const listing = await retryUntilDone(runtime, retryOptions, list).catch(() => undefined)
     if (listing === undefined) return []
     jobs.push(...listing.jobs.filter((job) => job.lease === lease))
     if (listing.next === undefined) break
