@@ -16,7 +16,7 @@ import type {
 } from './stored-job.ts'
 
 export interface Exchange {
-  /** Up to 200 writes, applied in order. Several may name the same job. A renewal changes nothing else. */
+  /** Up to 200 writes, applied in order. Several may name the same job. A renewal without a `receipt` changes nothing else. */
   readonly writes: readonly JobWrite[]
   /**
    * Runs maintenance on up to `maintenanceBatchMax` due jobs of each state, within `maintenanceBytesMax`, earliest first:

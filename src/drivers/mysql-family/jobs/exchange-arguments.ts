@@ -4,6 +4,7 @@
 import type { JobWrite } from '../../../core/ports/jobs/job-exchange.ts'
 import {
   allowedStateList,
+  isHeartbeat,
   keepsLaterEntries,
   repeatKeyOf,
   successorOf,
@@ -61,6 +62,13 @@ function encodeChanges(
   return JSON.stringify([{ ...times, new_priority: priority, new_input: input, new_meta: meta }])
 }
 
+function encodeMove(write: JobWrite): string {
+  const { move } = write
+  if (move?.to !== 'renew') return move?.to ?? 'none'
+  if (!isHeartbeat(write)) return 'none'
+  return move.isProbe ? 'probe' : 'renew'
+}
+
 function encodeWrite(
   context: WriteContext,
   scope: string,
@@ -85,7 +93,7 @@ function encodeWrite(
     clears: Number(write.clears === true),
     appended: entries.length,
     entries: entries.length > 0 ? JSON.stringify(entries) : undefined,
-    move: move?.to === 'renew' && move.isProbe ? 'probe' : (move?.to ?? 'none'),
+    move: encodeMove(write),
     ms: roundUp(move !== undefined && 'inMs' in move ? move.inMs : undefined),
     changes: encodeChanges(context, scope, write),
     requeues: move?.to === 'release' && move.requeue ? 1 : undefined,

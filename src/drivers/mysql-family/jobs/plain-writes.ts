@@ -27,7 +27,8 @@ const plainFields = new Set([
 
 function isPlain(write: JobWrite): boolean {
   if (write.lease === undefined || write.receipt === undefined) return false
-  if (write.move !== undefined && write.move.to !== 'end') return false
+  const to = write.move?.to
+  if (to !== undefined && to !== 'end' && to !== 'renew') return false
   if (repeatKeyOf(write) !== undefined) return false
   return Object.entries(write).every(
     ([field, value]) => value === undefined || plainFields.has(field),

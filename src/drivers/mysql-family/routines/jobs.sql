@@ -2132,9 +2132,9 @@ begin
 end
 ;
 
--- Applies by sets the writes that are marked `plain`: the only write of its job in the batch, which appends entries or
--- ends the job under a lease. It never waits for a job. It leaves out each write whose outcome would not be `applied`,
--- and each job with padding or a row in `holdfast_job_lease`.
+-- Applies by sets the writes that are marked `plain`: the only write of its job in the batch, which appends entries,
+-- renews or ends the job under a lease. It never waits for a job. It leaves out each write whose outcome would not be
+-- `applied`, and each job with padding or a row in `holdfast_job_lease`.
 --
 -- `out_applied` is a JSON array with `n applied state status entries` for each write that it has applied.
 create procedure if not exists holdfast_job_apply_plain(
@@ -2242,8 +2242,8 @@ begin
         j.changed = if(w.end_status is null, j.changed, in_now),
         j.lease = if(w.end_status is null, j.lease, null),
         j.result = if(w.end_status is null, j.result, w.result),
-        j.due = if(w.end_status is null, j.due, in_now + if(j.child, 10000, w.ms)),
-        j.retain_ms = coalesce(w.ms, j.retain_ms);
+        j.due = coalesce(in_now + if(w.end_status is not null and j.child, 10000, w.ms), j.due),
+        j.retain_ms = if(w.end_status is null, j.retain_ms, w.ms);
   end if;
 end
 ;
@@ -2252,7 +2252,8 @@ end
 -- `shared/jobs/write-rules.ts` has the same conditions in TypeScript.
 --
 -- `job` is a number that the writes of one job share. `changes` has the further fields of the moves `reschedule`,
--- `retry` and `delete`, as JSON. The move `probe` is a renewal that writes nothing.
+-- `retry` and `delete`, as JSON. The move `probe` is a renewal that writes nothing. The move `none` with `ms` also
+-- renews the lease.
 --
 -- Appends `n outcome state status entries;` to `out_written` for each write.
 create procedure if not exists holdfast_job_apply_writes(
@@ -2698,6 +2699,9 @@ begin
             into its_expiry
             from holdfast_job
             where scope = one_scope and id = one_id;
+          if its_expiry < in_now + one_ms then
+            update holdfast_job_lease set expires = in_now + one_ms where job_scope = one_scope and job_id = one_id;
+          end if;
         end if;
 
         update holdfast_job force index (primary)
@@ -2720,7 +2724,7 @@ begin
               when one_move = 'end' then in_now + if(is_child, 10000, one_ms)
               when one_move = 'reported' then in_now + retain_ms
               when new_state <> its_state and one_move <> 'reschedule' then in_now
-              when new_state = 'running' then greatest(due, coalesce(its_expiry, 0))
+              when new_state = 'running' then greatest(due, coalesce(in_now + one_ms, its_expiry, 0))
               else due
             end,
             retain_ms = if(one_move = 'end', one_ms, retain_ms)

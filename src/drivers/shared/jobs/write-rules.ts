@@ -54,6 +54,10 @@ export const repeatKeyOf = (write: JobWrite): string | undefined =>
 export const keepsLaterEntries = ({ keepsLater, clears, seen }: JobWrite): boolean =>
   keepsLater === true && clears === true && seen !== undefined
 
+/** Whether the write only renews its lease. A renewal with a receipt is a write of the job's holder, and can change more. */
+export const isHeartbeat = ({ move, receipt }: JobWrite): boolean =>
+  move?.to === 'renew' && receipt === undefined
+
 export const successorOf = (move: JobMove | undefined): JobSuccessor | undefined =>
   move?.to === 'delete' ? move.successor : undefined
 

@@ -33,7 +33,7 @@ import { sqlJobSearch } from '../../shared/jobs/sql-search.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { withPause } from '../../shared/jobs/timed-pause.ts'
 import { undoAdd } from '../../shared/jobs/undo-add.ts'
-import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
+import { isHeartbeat, possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { advanceCounter, clockParameters, createDueClock, now, nowForReads } from '../due-clock.ts'
 import type { SqliteStoresOptions } from '../store-types.ts'
@@ -134,9 +134,7 @@ export function sqliteJobs(
         [...possibleNotifications(exchange.writes)].map((kind) => topic(name, kind)),
       )
       // Takes and renewals need no sync, because a power cut ends this machine's leases anyway.
-      const onlyChangesLeases = requests.every(({ exchange }) =>
-        exchange.writes.every(({ move }) => move?.to === 'renew'),
-      )
+      const onlyChangesLeases = requests.every(({ exchange }) => exchange.writes.every(isHeartbeat))
       return write(combinePlans(plans), hints, onlyChangesLeases ? 'relaxed' : undefined)
     },
   }

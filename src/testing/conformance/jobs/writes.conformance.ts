@@ -198,6 +198,26 @@ export const writeCases: readonly ConformanceCase<JobStore>[] = [
     await passMs(80)
     checkEqual(await take(1, { lease: 'M' }), [], 'nothing to take')
   }),
+  jobCase(
+    'renews a lease with a write of its holder',
+    async ({ add, take, write, get, passMs }) => {
+      const move = { to: 'renew', inMs: 60_000 } as const
+      const start = { lease: 'L', receipt: 'L.1', attempt: 7, entries: [{ value: 'x' }], move }
+      // A store may have other paths for a large job, and for a write with further fields.
+      const writes = [{ id: 'small' }, { id: 'large' }, { id: 'further', progress: 'half' }]
+      for (const { id } of writes) await add({ id, input: 'x'.repeat(id === 'large' ? 5_000 : 1) })
+      await take(3, { ttlMs: 30 })
+      await passMs(80)
+      for (const fields of writes) await write({ ...start, ...fields })
+      checkEqual(await take(3, { lease: 'M' }), [], 'nothing to take')
+      for (const fields of writes) {
+        const { id } = fields
+        checkEqual((await write({ ...start, ...fields })).outcome, 'repeated', `${id} again`)
+        const job = await get(id)
+        checkEqual([job?.lease, job?.attempt, job?.entries], ['L', 7, 1], id)
+      }
+    },
+  ),
   jobCase('applies a write with a receipt once', async ({ addLeased, write }) => {
     await addLeased({ id: 'a' })
     const step = { id: 'a', lease: 'L', receipt: 'L.1', entries: [{ value: 'x' }, { value: 'y' }] }

@@ -40,8 +40,6 @@ interface Lease {
 
 /** Leases are probed at most this often, however many signals and cancellations there are. */
 const probeEveryMs = 20
-/** A statement that waits for a lock can take effect this long after it was sent. */
-const statementMaxMs = 6_000
 
 export class Heartbeats {
   readonly #client: JobClient
@@ -93,19 +91,17 @@ export class Heartbeats {
   }
 
   /**
-   * Returns a renewal to send together with this write, if one is needed. There are two cases. The job's own writes can keep
-   * its row locked against separate heartbeats. And a write that counts an attempt must not leave an expired lease behind, or
-   * the job could fail without having run.
+   * Lets a write renew the lease, in two cases. The job's own writes can keep its row locked against separate heartbeats. And a
+   * write that counts an attempt must not leave an expired lease behind, however late a stalled server applies it, or the job
+   * could fail without having run.
    */
-  renewalToAttach(leased: LeasedJob, write: JobWrite, nowMs: number): JobWrite | undefined {
-    if (write.move !== undefined) return undefined
-    const lease = this.#leases.get(leased)
-    const mayExpire = (lease?.validUntilMs ?? 0) < nowMs + statementMaxMs
-    const isNeeded = lease?.lockedCount || (write.attempt !== undefined && mayExpire)
-    return isNeeded ? this.buildRenewal(leased) : undefined
+  withRenewal(leased: LeasedJob, write: JobWrite): JobWrite {
+    if (write.move !== undefined) return write
+    const isNeeded = write.attempt !== undefined || this.#leases.get(leased)?.lockedCount
+    return isNeeded ? { ...write, move: this.buildRenewal(leased).move } : write
   }
 
-  /** Handles the result of a renewal from `renewalToAttach`. */
+  /** Handles the result of a write that `withRenewal` has changed. */
   onRenewed(leased: LeasedJob, result: WriteResult | Locked, sentAtMs: number): void {
     const lease = this.#leases.get(leased)
     if (lease !== undefined && result.outcome === 'applied') this.#extend(lease, sentAtMs)

@@ -70,28 +70,26 @@ export class ResultWriter {
     const { heartbeats, usingSlot } = this.#options
     const jobs: LeasedJob[] = []
     const writes: JobWrite[] = []
-    const renewals: (readonly [LeasedJob, JobWrite])[] = []
+    const sent: JobWrite[] = []
     let length = 0
     let freedSlots = 0
     for (const leased of this.#queued) {
-      if (writes.length + renewals.length >= writesMax - 1 || length >= requestLengthMax) break
+      if (writes.length >= writesMax || length >= requestLengthMax) break
       const write = leased.nextWrite() as JobWrite
       jobs.push(leased)
       writes.push(write)
       length += writeLength(write)
-      const renewal = heartbeats.renewalToAttach(leased, write, nowMs)
-      if (renewal !== undefined) renewals.push([leased, renewal])
+      sent.push(heartbeats.withRenewal(leased, write))
       if (write.move !== undefined && usingSlot.has(leased)) freedSlots += 1
     }
     return {
-      writes: renewals.length === 0 ? writes : [...writes, ...renewals.map(([, write]) => write)],
+      writes: sent,
       freedSlots,
       onResponse: (results) => {
-        for (const [index, [leased]] of renewals.entries())
-          heartbeats.onRenewed(leased, results[writes.length + index] as WriteResult, nowMs)
         for (const [index, leased] of jobs.entries()) {
           const write = writes[index] as JobWrite
           const result = results[index] as WriteResult | Locked
+          if (sent[index] !== write) heartbeats.onRenewed(leased, result, nowMs)
           if (isLocked(result)) void this.#writeSeparately(leased, write, 'lock')
           else this.#onWritten(leased, write, result)
         }
@@ -121,7 +119,7 @@ export class ResultWriter {
     reason: 'lock' | 'refusal',
   ): Promise<void> {
     if (leased.hasLeaseEnded) return
-    const { name, storeClient, usingSlot, onChange, onFailure } = this.#options
+    const { name, storeClient, heartbeats, usingSlot, onChange, onFailure } = this.#options
     this.#queued.delete(leased)
     this.#separate.add(leased)
     if (write.move !== undefined) usingSlot.delete(leased)
@@ -130,7 +128,8 @@ export class ResultWriter {
     try {
       if (reason === 'refusal') await this.#requireWritable(leased)
       isValueAtFault = reason === 'refusal'
-      this.#onWritten(leased, write, await send({ name, write }))
+      const result = await send({ name, write: heartbeats.withRenewal(leased, write) })
+      this.#onWritten(leased, write, result)
     } catch (error) {
       if (isValueAtFault && isRefusedValue(error)) leased.onValueRefused(error)
       else onFailure(error)

@@ -3,8 +3,12 @@
 import { job, workflow } from 'holdfast/jobs'
 import { tokenBucket } from 'holdfast/resilience'
 import { describe, expect } from 'vitest'
-import { InvalidArgumentError, UnavailableError } from '../../../../../src/core/errors/errors.ts'
-import { onExchange, range } from '../helpers.ts'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../../../src/core/errors/errors.ts'
+import { onExchange, range, spy } from '../helpers.ts'
 import { hang, test } from '../virtual-time.ts'
 
 /** Restarts a process whenever `define`'s code calls `crash`. */
@@ -246,6 +250,41 @@ describe('a worker', () => {
       ])
     })
   }
+
+  test('does not fail a job whose start a frozen server applies after the lease has expired', async (fixture) => {
+    const { node, deploy, pass } = fixture
+    const calls = []
+    const worker = await deploy((own) =>
+      job(own, 'a').consume(() => calls.push(1), { attemptsMax: 1, ttlMs: 10_000 }),
+    )
+    const store = await node.port('jobs')
+    let isFrozen = false
+    let hasFrozen = false
+    await onExchange(worker.node, async (requests, _options, send) => {
+      if (isFrozen) throw new UnavailableError('frozen')
+      if (hasFrozen || requests[0].exchange.writes[0]?.attempt !== 1) return send()
+      isFrozen = hasFrozen = true
+      await pass(15_000)
+      await send()
+      // Another worker's request has also waited in the server's socket.
+      await store.exchange('a', { writes: [], tends: true })
+      isFrozen = false
+      throw new OutcomeUnknownError('the connection was closed')
+    })
+    expect([(await job(node, 'a').run(1)).status, calls]).toEqual(['completed', [1]])
+    expect(hasFrozen).toBe(true)
+  })
+
+  test('reports no recovery when it gives up the search for a lost take', async (fixture) => {
+    const { deploy, pass, events } = fixture
+    const worker = await deploy((own) => job(own, 'a').consume(() => {}, { ttlMs: 3_000 }))
+    const fail = () => Promise.reject(new OutcomeUnknownError('the connection was closed'))
+    spy(await worker.node.port('jobs'), 'list', fail)
+    await onExchange(worker.node, fail)
+    await pass(30_000)
+    expect(events('backgroundFailed')).not.toEqual([])
+    expect(events('backgroundRecovered')).toEqual([])
+  })
 
   test('gives back the jobs of the take that is in flight when it stops', async (fixture) => {
     const { node, deploy, pass } = fixture
