@@ -38,7 +38,7 @@ const rejected = (outcome: string, error = 'no_cards'): Event => ({
   error,
 })
 const killed = (process = 'one'): Event => ({ type: 'exited', process, how: 'killed' })
-const connections = (count: number): Event => ({ type: 'connections', count, max: 10 })
+const connections = (count: number, max = 10): Event => ({ type: 'connections', count, max })
 const due = (...seconds: number[]): Event[] =>
   seconds.map((second) => ({ type: 'due', schedule: 's', dueMs: second * 1_000 }))
 const schedule = (catchesUp: boolean, fromSecond: number, toSecond: number): Event => ({
@@ -217,6 +217,7 @@ const correctHistories: Record<string, Event[]> = {
     schedule(true, 2, 2),
   ],
   'a missed time in an outage': [...during('table-lock', due(2)), schedule(false, 1, 2)],
+  'connections of a process that has just ended': [connections(12, 13), connections(12)],
   'connections that are being replaced': [connections(10), connections(14), connections(10)],
 }
 

@@ -233,9 +233,8 @@ function lostDueTimes({ events, periods }: Index): string[] {
 /** One sample may be too high, because a server notices a closed connection a moment after its replacement. */
 function excessConnections({ events }: Index): string[] {
   const samples = ofType(events, 'connections')
-  const excess = samples.filter(
-    ({ count, max }, at) => count > max && (samples[at - 1]?.count ?? 0) > max,
-  )
+  const isOver = samples.map(({ count, max }) => count > max)
+  const excess = samples.filter((_, at) => isOver[at] && isOver[at - 1])
   const [worst] = excess.sort((a, b) => b.count - a.count)
   return worst === undefined ? [] : [`${worst.count} connections, of at most ${worst.max}`]
 }
