@@ -89,6 +89,8 @@ export async function partitionedNetwork<const Name extends string>(
     const command = [process.execPath, fileURLToPath(program), name, hostOf(name), ...names]
     const child = spawn('nsenter', [...inside(homes.get(name) as ChildProcess), ...command], {
       cwd,
+      // Linux divides the processor among sessions first, so members that share one starve together beside the soaks.
+      detached: true,
       env: { ...env, ...variablesOf(name) },
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
