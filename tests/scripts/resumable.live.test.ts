@@ -153,12 +153,11 @@ it('lists skips with their reasons, and fails a file that cannot be loaded', asy
 const awaiting = (name: string) =>
   `for try in $(seq 600); do grep -qx ${name} out/started && break; sleep 0.1; done; grep -qx ${name} out/started`
 
-it('runs lanes side by side, and the parts of a lane in turn', async () => {
+it('runs the parts in turn', async () => {
   const record = openRecord(checkout, 'gate')
   const parts = [
-    { name: 'first', steps: [shell('a', `${awaiting('c')} && touch out/ended`)] },
+    { name: 'first', steps: [shell('a', 'sleep 0.3 && touch out/ended')] },
     { name: 'second', steps: [shell('b', 'test -e out/ended')] },
-    { name: 'paced', lane: 'paced', steps: [shell('c', awaiting('b'))] },
   ]
   await resume(record, parts, { print() {} })
   expect(summarize(record, parts).hasPassed).toBe(true)

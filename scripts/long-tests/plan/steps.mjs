@@ -165,7 +165,10 @@ function regressionStep(project, { step, seed }) {
   return found
 }
 
-/** Many live tests mostly wait, and the soaks are paced. What needs only processor time fills the gaps. */
+/**
+ * Many live tests mostly wait, and what needs only processor time fills the gaps. The soak of jobs can fill two cores, and so can
+ * the other three together. A step beside them starves, and fails at its timeout.
+ */
 export function gateParts(project, failedSeeds, soakMinutes) {
   const { files, engines } = project
   const elsewhere = [...disturbances, ...soaks, ...onlyVolume]
@@ -198,7 +201,7 @@ export function gateParts(project, failedSeeds, soakMinutes) {
       { HOLDFAST_SHOP_BUG: 'lost-compensation' },
     ),
   ]
-  const soakSteps = soaks.map((path) => ({
+  const [jobsSoak, ...otherSoaks] = soaks.map((path) => ({
     ...fileStep(project, path, { HOLDFAST_SOAK_MINUTES: soakMinutes }),
     name: `${path} for ${soakMinutes} minutes`,
   }))
@@ -209,6 +212,7 @@ export function gateParts(project, failedSeeds, soakMinutes) {
     { name: 'chaos', steps: chaos },
     { name: 'disturbances', steps: disturbances.map((path) => fileStep(project, path)) },
     { name: 'engines', steps: fileSteps, concurrency: 3, concurrencyMax: 12 },
-    { name: 'soak', steps: soakSteps, concurrency: soaks.length, lane: 'soak' },
+    { name: 'soak', steps: [jobsSoak] },
+    { name: 'soak', steps: otherSoaks, concurrency: otherSoaks.length },
   ]
 }

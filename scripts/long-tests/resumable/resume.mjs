@@ -4,8 +4,7 @@
  *
  *   concurrency     how many steps always run; by default 1
  *   concurrencyMax  how many may run while the processors have time to spare
- *   lane            the parts of one lane run in turn, and the lanes side by side
- *   isBackground    such parts have a lane of their own, and the lowest priority
+ *   isBackground    such parts run beside the others, at the lowest priority; all others run in turn
  */
 import { cpus, getPriority } from 'node:os'
 import { setTimeout } from 'node:timers/promises'
@@ -87,6 +86,6 @@ export async function resume(record, parts, { rerunFailed, signal, print = conso
     for (const part of chosen) await runPart(part)
   }
 
-  const lanes = Map.groupBy(parts, ({ isBackground, lane }) => (isBackground ? 'background' : lane))
+  const lanes = Map.groupBy(parts, ({ isBackground }) => isBackground === true)
   await Promise.all(lanes.values().map(runInTurn))
 }
