@@ -272,11 +272,11 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
     for (const statement of migrations) await query(statement)
     const store = await opened('n', postgres(pool, { schema: 'own' }))
     await expectExact({ store, scope, query })
-    await query('delete from holdfast_job where seq < 10')
-    await expectExact({ store, scope, query })
     expect(await query('select sum(jobs)::int as jobs from holdfast_job_count')).toEqual([
       { jobs: 1_000 },
     ])
+    await query('delete from holdfast_job where seq < 10')
+    await expectExact({ store, scope, query })
   })
 })
 
