@@ -126,6 +126,15 @@ engineSuiteWith(describe, { controlled: true })('kafka', 'a cluster of Kafka', (
         const { topics } = await admin.fetchTopicMetadata({ topics: [`test.${name}`] })
         return topics[0]?.partitions[0]?.isr.length === 2
       })
+      // The metadata can show that before the leader acts on it. A message that the leader appends meanwhile has an unknown outcome.
+      const probe = kafkaJsAt(urls()).producer({ retry: { retries: 0 } })
+      await until('the leader refuses to append', 60_000, async () => {
+        await probe.connect()
+        return probe.send({ topic: `test.${name}`, messages: [{ value: 'probe' }] }).then(
+          () => false,
+          ({ message }) => message.startsWith('Messages are rejected'),
+        )
+      }).finally(() => probe.disconnect())
       await expect(texts.send('second')).rejects.toMatchObject({
         outcome: 'not-applied',
         message: expect.stringMatching(/fewer in-sync replicas.*test\.strict/),
