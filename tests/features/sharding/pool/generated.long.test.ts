@@ -12,10 +12,24 @@ const seeds = range(
   Number(process.env.HOLDFAST_SEEDS ?? 1),
   Number(process.env.HOLDFAST_FIRST_SEED ?? 2),
 )
+
+/**
+ * MariaDB does not detect a deadlock between `ALTER TABLE` and a transaction that has checked a foreign key against that table
+ * and then reads it. The statement fails after `innodb_lock_wait_timeout`, and the error says to run the migration again.
+ */
+function migrationOn({ shop }, _id, engine) {
+  const migrate = (sql) =>
+    shop.migrate(sql).catch((error) => {
+      if (engine !== 'mariadb' || error.cause?.code !== 'ER_LOCK_WAIT_TIMEOUT') throw error
+      return shop.migrate(sql)
+    })
+  return migration({ shop: { migrate } })
+}
+
 const situations = {
   'at rest': () => undefined,
   'during a resharding': resharding,
-  'during a migration': migration,
+  'during a migration': migrationOn,
 }
 
 for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
@@ -30,7 +44,7 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
               shop,
               10 * seed + at,
               250,
-              meanwhile(shop, `run-${seed}`),
+              meanwhile(shop, `run-${seed}`, engine),
             )
             total.compared += counts.compared
             total.refused += counts.refused
