@@ -26,6 +26,19 @@ function migrationOn({ shop }, _id, engine) {
   return migration({ shop: { migrate } })
 }
 
+/**
+ * With `innodb_snapshot_isolation`, MariaDB rolls back a statement that locks a row which the mover has changed since its
+ * snapshot. The manual says to retry it. If a part had been applied, the tables would then differ from those of the twin.
+ */
+function retryingConflicts(shop) {
+  const run = (client, text, values, retriesLeft = 10) =>
+    shop.run(client, text, values).catch((error) => {
+      if (error.code !== 'ER_CHECKREAD' || retriesLeft === 0) throw error
+      return run(client, text, values, retriesLeft - 1)
+    })
+  return { ...shop, run }
+}
+
 const situations = {
   'at rest': () => undefined,
   'during a resharding': resharding,
@@ -41,7 +54,7 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
           const total = { compared: 0, refused: 0 }
           for (const seed of seeds) {
             const counts = await compareGenerated(
-              shop,
+              meanwhile === resharding ? retryingConflicts(shop) : shop,
               10 * seed + at,
               250,
               meanwhile(shop, `run-${seed}`, engine),
