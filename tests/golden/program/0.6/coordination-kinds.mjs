@@ -95,19 +95,23 @@ export const kinds = {
     ...withWaitQueues,
     expected: [true, true, true],
     define({ newNode, newStoppedNode, areLeasesHeld }, facts) {
-      const define = (createNode = newNode) =>
-        semaphore(createNode({ namespace: 'lifts' }), 'load', { permits: 3, ttlMs })
-      const load = define()
+      const define = (node) => semaphore(node, 'load', { permits: 3, ttlMs })
+      const options = { namespace: 'lifts' }
+      const node = newNode(options)
+      const load = define(node)
       return {
         // The second call keeps the gate and the last permit while it waits.
         async write() {
           await load.acquire('left', { count: 2 })
-          void define().acquire('left', { count: 3 })
+          void define(newNode(options)).acquire('left', { count: 3 })
+          // It gives back the permit of its first try before it takes the gate.
+          const { inspection } = await node.port('leases')
+          await until(async () => (await inspection.list('semaphore-gate/')).names.length > 0)
           await until(async () => (await holdersOf(load, 'left')).length === 3)
           return tokensOf(await holdersOf(load, 'left'))
         },
         async read() {
-          const held = newStoppedNode ? define(newStoppedNode) : load
+          const held = newStoppedNode ? define(newStoppedNode(options)) : load
           if (areLeasesHeld) await evictHolders(held, 'left', facts)
           await load.acquire('left', { count: 3 })
           return (await holdersOf(load, 'left')).map(({ token }) => token > BigInt(facts[0]))
