@@ -23,6 +23,7 @@ import type { DatabaseSession, SqlDialect } from '../../../core/ports/transactio
 import { requireNoPooler } from '../../../core/primitives/remote-branch/pooler.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import { overflowAfterMs } from '../connection/overflow.ts'
 import { awaitResponse } from '../response-timeout.ts'
@@ -67,6 +68,12 @@ export interface BranchEngine<Tx> {
 }
 
 const responseTimeoutMs = 5_000
+/**
+ * A closing connection of MariaDB frees its xid and its label before InnoDB frees its transaction. An `XA COMMIT` or
+ * `XA ROLLBACK` in between succeeds without effect, and the rows stay locked until the server restarts. No query shows when
+ * that gap is over, so it is given this long.
+ */
+const closeMs = 250
 /** Postgres refuses every statement after one that failed. */
 const abortedTransaction = '25P02'
 
@@ -108,6 +115,13 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
     }
   }
 
+  /** As `tryFinish`, for a branch whose connection has lost its label, and may still be closing. */
+  async function tryFinishAfterClose(id: BranchId, outcome: BranchOutcome): Promise<boolean> {
+    if (!(await engine.prepared(query)).some(({ key }) => key === id.key)) return false
+    await sleep(runtime.timers, closeMs)
+    return tryFinish(id, outcome)
+  }
+
   return {
     ...markers,
     prepares: true,
@@ -140,7 +154,8 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
           `a connection still had branch ${id.key}; the server closes it now`,
         )
       }
-      const hasEnded = isEnded || (await tryFinish(id, outcome))
+      const end = engine.detaches() ? tryFinish : tryFinishAfterClose
+      const hasEnded = isEnded || (await end(id, outcome))
       // Postgres lists the branches of all schemas, so the marker of this one may be in another.
       if (hasEnded && engine.detaches() && outcome === 'committed') return outcome
       // A committed branch has left its marker. If the branch is preparing right now, this insert waits and then fails.
