@@ -73,7 +73,7 @@ const responseTimeoutMs = 5_000
  * `XA ROLLBACK` in between succeeds without effect, and the rows stay locked until the server restarts. No query shows when
  * that gap is over, so it is given this long.
  */
-const closeMs = 250
+export const closeMs = 250
 /** Postgres refuses every statement after one that failed. */
 const abortedTransaction = '25P02'
 

@@ -11,6 +11,7 @@ import { postgres } from '../../../../../src/api/drivers/postgres.ts'
 import { sqlite } from '../../../../../src/api/drivers/sqlite.ts'
 import { nodeRuntime } from '../../../../../src/api/runtime/nodejs.ts'
 import { engineSuiteWith } from '../../../../../src/api/testing/engines.ts'
+import { closeMs } from '../../../../../src/drivers/shared/branches/sql-branches.ts'
 import { holdfast } from '../../../../../src/index.ts'
 import { startServer } from '../fixture.ts'
 import { type Engine, range, rowsOf } from '../shop.ts'
@@ -34,13 +35,18 @@ const schema = [
 const shortTimerMs = 100
 
 /** Its clock stands still, and its long and background timers fire only in `advance`. */
-function controlledRuntime() {
+function controlledRuntime(engine: Engine) {
   const real = nodeRuntime()
   const pending = new Set<{ dueMs: number; callback(): void }>()
   const startMs = real.clock.monotonicMs()
   let passedMs = 0
   let wallOffsetMs = 0
   function schedule(delayMs: number, callback: () => void, options) {
+    // `wires` has already waited for the server to close the connection, and `settle` does not see a timer.
+    if (engine === 'mariadb' && delayMs === closeMs) {
+      queueMicrotask(callback)
+      return { cancel() {} }
+    }
     if (delayMs < shortTimerMs && !options?.background) {
       const pass = () => {
         passedMs += delayMs
@@ -107,7 +113,7 @@ export async function openBank(engine: Engine, serverUrl: string) {
 
   async function start({ names = databaseNames, isInRealTime = false } = {}) {
     const wires = createWires(engine, Object.fromEntries(names.map((at) => [at, urls[at]])), admin)
-    const time = controlledRuntime()
+    const time = controlledRuntime(engine)
     const runtime = isInRealTime ? nodeRuntime() : time.runtime
     const events = []
     const node = holdfast({
