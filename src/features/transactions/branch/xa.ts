@@ -39,11 +39,16 @@ import type { AnyOptions, BranchExecutor, ReceivedCall } from './types.ts'
 const done = { status: 'done', result: undefined } as const
 /** MariaDB frees a prepared branch only by closing its connection, so the connection waits this long for the decision. */
 const holdMs = 250
-/** For the server to close a connection. */
-const closeMs = 50
+/** For the server to close a connection that the store has evicted. */
+const evictMs = 50
 const scanEveryMs = 30_000
 /** Coordinators keep their records in the same table for this long. */
 const retainMinMs = 30 * 86_400_000
+
+interface HeldBranch {
+  readonly branch: Branch<unknown>
+  ending?: Promise<void>
+}
 
 export function xaExecutor(
   node: HoldfastNode,
@@ -56,18 +61,15 @@ export function xaExecutor(
   const { database } = options
   const store = openStore(node, name, database as Partial<BranchDatabase<unknown>>)
   const prefix = `hb-${deriveGid(node.namespace, name).slice(0, 16)}-`
-  /**
-   * The prepared branches that still have their connection (see `holdMs`), by key. `null` while that connection is
-   * closing.
-   */
-  const held = new Map<string, Branch<unknown> | null>()
+  /** The prepared branches that still have their connection (see `holdMs`), by key. */
+  const held = new Map<string, HeldBranch>()
   /**
    * The identity of the database. The coordinator sends it back with the decision, which shows if the service has moved
    * since.
    */
   let databaseId: string | undefined
   stopped.addEventListener('abort', () => {
-    for (const branch of held.values()) branch?.abandon()
+    for (const { branch, ending } of held.values()) if (!ending) branch.abandon()
   })
 
   /** MySQL rejects a second `XA START` of one id. Postgres needs a lock, which a prepared transaction keeps. */
@@ -138,27 +140,32 @@ export function xaExecutor(
   }
 
   function hold({ key }: BranchId, branch: Branch<unknown>): void {
-    held.set(key, branch)
+    const entry: HeldBranch = { branch }
+    held.set(key, entry)
     runtime.timers.schedule(holdMs, () => {
-      if (!held.has(key)) return
+      if (entry.ending) return
+      held.delete(key)
       branch.abandon()
-      held.set(key, null)
-      runtime.timers.schedule(closeMs, () => held.delete(key))
     })
   }
 
   /** The second phase. @returns how the branch has really ended, which may differ from `outcome`. */
   async function finish(id: BranchId, outcome: BranchOutcome): Promise<BranchOutcome> {
-    const branch = held.get(id.key)
-    if (branch) {
-      held.delete(id.key)
-      await branch.finish(outcome).finally(branch.abandon)
+    const entry = held.get(id.key)
+    // The store would close the connection on which a duplicate of this request is ending the branch.
+    if (entry?.ending) await entry.ending
+    else if (entry) {
+      entry.ending = entry.branch.finish(outcome).finally(() => {
+        held.delete(id.key)
+        entry.branch.abandon()
+      })
+      await entry.ending
       // A commit includes its marker. After a rollback, the store has yet to write one.
       if (outcome === 'committed') return outcome
-    } else if (branch === null) await sleep(runtime.timers, closeMs)
+    }
     return store.finish(id, outcome).catch(async (error: unknown) => {
       if (!(error instanceof StoreBusyError)) throw error
-      await sleep(runtime.timers, closeMs)
+      await sleep(runtime.timers, evictMs)
       return store.finish(id, outcome)
     })
   }

@@ -1,11 +1,13 @@
 /** Branches on database servers: concurrent requests, and XA with replicas, restarts and a small pool. */
 import { json } from 'node:stream/consumers'
+import { setTimeout } from 'node:timers/promises'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { byHash, shards } from '../../../../src/api/data.ts'
 import { mariadb } from '../../../../src/api/drivers/mariadb.ts'
 import { postgres } from '../../../../src/api/drivers/postgres.ts'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
 import {
   type EngineServer,
   engineSuiteWith,
@@ -17,6 +19,7 @@ import { branch, remoteBranch, twoPhaseCommit } from '../../../../src/api/transa
 import { refuse } from '../../../../src/core/errors/errors.ts'
 import type { BranchStore } from '../../../../src/core/ports/database-store.ts'
 import type { Database } from '../../../../src/core/ports/transaction.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
 import { holdfast } from '../../../../src/node/index.ts'
 import { until } from '../../../../src/testing/engines/until.ts'
 import { caller, listen } from './fixture.ts'
@@ -37,12 +40,13 @@ async function replica(
   { url }: EngineServer,
   table: string,
   pause?: (tx: Tx, cents: number) => unknown,
+  runtime?: Runtime,
 ) {
   const pool = url.startsWith('mysql')
     ? mysql.createPool({ uri: url, connectionLimit: 3 })
     : new pg.Pool({ connectionString: url, max: 3 }).on('error', () => {})
   const database: Database<Tx> = pool instanceof pg.Pool ? postgres(pool) : mariadb(pool)
-  const node = holdfast({ namespace: table, observe: [] })
+  const node = holdfast({ namespace: table, observe: [], runtime })
   onTestFinished(() => node.stop().then(() => pool.end()))
   await (pool as Tx).query(`CREATE TABLE IF NOT EXISTS ${table} (id SERIAL PRIMARY KEY, cents INT)`)
   async function add(cents: number, { tx }: { tx: Tx }) {
@@ -100,6 +104,34 @@ function mysqlCases(server: () => EngineServer): void {
     const { node, endpoint } = await replica({ ...server(), url }, 'grants')
     const send = caller(node, remoteBranch(endpoint), 'xa')
     await expect(send('action', 'a', 1)).rejects.toThrow('XA_RECOVER_ADMIN')
+  })
+}
+
+function mariadbCases(server: () => EngineServer): void {
+  it('XA: a duplicate of a commit does not close the connection that commits', async () => {
+    const real = nodeRuntime()
+    onTestFinished(() => real.close())
+    // The connection keeps its branch for 250 ms, and the commit may take 5 s. A slow machine must not exceed either.
+    const schedule = (ms, ...rest) =>
+      real.timers.schedule([250, 5_000].includes(ms) ? 60_000 : ms, ...rest)
+    const runtime = { ...real, timers: { ...real.timers, schedule } }
+    const { xa, balance } = await replica(server(), 'twice', undefined, runtime)
+    const admin = await mysql.createConnection(server().url)
+    onTestFinished(() => admin.end())
+    const kills = async () => (await admin.query("SHOW GLOBAL STATUS LIKE 'Com_kill'"))[0]
+    const before = await kills()
+    await xa('action', 'a', 5)
+    await admin.query('BACKUP STAGE START')
+    await admin.query('BACKUP STAGE BLOCK_COMMIT')
+    const commits = [xa('commit', 'a')]
+    const blocked = "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'XA COMMIT%'"
+    await until('it commits', 60_000, async () => (await admin.query(blocked))[0].length > 0)
+    commits.push(xa('commit', 'a'))
+    await setTimeout(200) // for a KILL to arrive
+    await admin.query('BACKUP STAGE END')
+    expect(await kills()).toEqual(before)
+    expect(await Promise.all(commits)).toEqual(['done', 'done'])
+    expect(await balance()).toBe(5)
   })
 }
 
@@ -301,6 +333,7 @@ for (const [engine, start] of [
 
     if (engine === 'postgres') postgresCases(() => server)
     if (engine === 'mysql') mysqlCases(() => server)
+    if (engine === 'mariadb') mariadbCases(() => server)
 
     it('XA: registers itself when an SDK of DTM calls it', async () => {
       const { endpoint, xa, balance } = await replica(server, 'sdk')
