@@ -80,6 +80,7 @@ export const node: Section = {
     '{name}: {table} was written outside broadcast() and differs between "{source}" and "{database}"; a broadcast keeps the rows of "{source}"',
   ),
   shardReadRepeated: debug('{name}: a read runs again: {error}'),
+  shardStatementRepeated: debug('{name}: a statement lost a conflict, and runs again: {error}'),
   shardSchemaFlagged: warn('{name}: check() reports {findings}: {problem}; {remedy}'),
   shardSchemaUnchecked: warn(
     '{name}: the start could not check the schema of "{database}"[: {error}]; call check() later',

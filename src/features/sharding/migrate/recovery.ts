@@ -47,6 +47,7 @@ import {
   stepsFor,
   writeRecord,
 } from './journal.ts'
+import { withShortWaitsFirst } from './lock-waits.ts'
 import { dropInvalidIndex, existingTables, fingerprint } from './schema.ts'
 import { withStepSettings } from './settings.ts'
 
@@ -172,13 +173,13 @@ export async function applyChange(
       await dropInvalidIndex(shard, step)
       await writeRecord(shard, 'head', { ...head, before })
     }
-    await withStepSettings(shard, step, () => sendStep(shard, step, change)).catch(
-      async (error: unknown) => {
-        // Without the fingerprint, a manual repair of the schema is not mistaken for the effect of this step.
-        if (!change.isAtomic && wasRejected(error)) await writeRecord(shard, 'head', head)
-        throw error
-      },
-    )
+    const send = () => sendStep(shard, step, change)
+    const run = change.isAtomic ? send : () => withShortWaitsFirst(set, shard, send)
+    await withStepSettings(shard, step, run).catch(async (error: unknown) => {
+      // Without the fingerprint, a manual repair of the schema is not mistaken for the effect of this step.
+      if (!change.isAtomic && wasRejected(error)) await writeRecord(shard, 'head', head)
+      throw error
+    })
     reportProgress(set, shard, step, at + 1, steps.length)
   }
   await recordApplied(shard, change)

@@ -14,6 +14,12 @@ import type { PoolTransaction } from './transaction.ts'
 const checkMs = 1_000
 const lockWaitTimeout = 1205
 
+/** Whether the transaction was rolled back for the sake of another. 1020 is that of MariaDB's `innodb_snapshot_isolation`. */
+export function isConflict(error: unknown): boolean {
+  const { code, errno } = Object(error)
+  return code === '40P01' || code === '40001' || errno === 1213 || errno === 1020
+}
+
 const schemaChangeError = ({ context }: PoolTransaction): Error =>
   databaseError(
     context,

@@ -2,8 +2,18 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { readLeaseMs } from '../../../../src/features/sharding/database/ownership.ts'
 import { urgentSessions } from '../../../../src/features/sharding/database/shard.ts'
-import { type PoolFixture, rowsOf } from './fixture.ts'
+import { type PoolFixture, range, rowsOf } from './fixture.ts'
 import { names, rename } from './transaction-cases.ts'
+
+/** InnoDB refreshes this table only if it has not been read for 100 ms. */
+const untilLockWait = (pool, verb: string) =>
+  vi.waitUntil(
+    async () => {
+      const text = `SELECT 1 FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT' AND trx_query LIKE '${verb}%'`
+      return (await rowsOf(pool, text)).length > 0
+    },
+    { timeout: 100_000, interval: 200 },
+  )
 
 export function deadlockCases(fixture: PoolFixture): void {
   const isPostgres = fixture.engine === 'postgres'
@@ -42,6 +52,44 @@ export function deadlockCases(fixture: PoolFixture): void {
       expect([2, 3, 4]).toContain(Math.floor(row.seconds))
     })
   })
+
+  it.runIf(!isPostgres)('repeats a write outside a transaction that loses a deadlock', async () => {
+    const { pool, twin, real, usersIn } = fixture
+    const [user] = usersIn.a
+    const lock = (at) =>
+      `SELECT 1 FROM order_items_0 WHERE order_id = ${user}2 AND id = ${user}2${at} FOR UPDATE`
+    const write = `UPDATE order_items SET quantity = quantity + 1 WHERE user_id = ${user} AND id IN (${user}21, ${user}22)`
+    await fixture.withConnection(real.a, async (rival) => {
+      await rival.query('BEGIN')
+      // The transaction that has written less is the victim.
+      await rival.query(`INSERT INTO notes VALUES ${range(100, 1_000).map((id) => `(${id}, '')`)}`)
+      await rival.query(lock(2))
+      const written = fixture.run(pool, write)
+      await untilLockWait(real.a, 'UPDATE')
+      await rival.query(lock(1))
+      await rival.query('ROLLBACK')
+      expect(await written).toEqual(await fixture.run(twin, write))
+    })
+    await fixture.expectSameTables()
+  })
+
+  it.runIf(fixture.engine === 'mariadb')(
+    'repeats a schema change that waits for a foreign key check of a transaction which waits for it',
+    async () => {
+      const { shop, real, usersIn } = fixture
+      await fixture.withConnection(real.a, async (rival) => {
+        await rival.query('BEGIN')
+        await rival.query(`INSERT INTO orders_0 (id, user_id) VALUES (1000, ${usersIn.a[0]})`)
+        const migration = shop.migrate('ALTER TABLE users ADD extra int')
+        await untilLockWait(real.a, 'ALTER')
+        await rival.query('SELECT id FROM users')
+        await rival.query('ROLLBACK')
+        await migration
+      })
+      await shop.migrate('ALTER TABLE users DROP COLUMN extra')
+      await fixture.expectSameTables()
+    },
+  )
 
   if (!isPostgres) return
 

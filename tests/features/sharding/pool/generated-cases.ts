@@ -19,14 +19,8 @@ async function compare(shop: PoolFixture, seed: number, limit: () => number, isA
     // MySQL forbids a subquery on the changed table, but not one on another physical table.
     const explain = () => shop.twin.query(`EXPLAIN ${text}`, values).catch(({ errno }) => errno)
     if (isWrite && shop.engine === 'mysql' && (await explain()) === 1093) continue
-    const send = () => shop.run(isAtomic ? shop.atomic : shop.pool, text, values)
-    // A transaction can deadlock with the schema change of each database, and the manual says to retry it.
-    let deadlocks = 0
-    const retry = (error) =>
-      !isAtRest && ['40P01', 'ER_LOCK_DEADLOCK'].includes(error.code) && ++deadlocks <= 10
-        ? send().catch(retry)
-        : Promise.reject(error)
-    const [actual] = await Promise.allSettled([send().catch(retry)])
+    const pool = isAtomic ? shop.atomic : shop.pool
+    const [actual] = await Promise.allSettled([shop.run(pool, text, values)])
     if (actual.reason?.outcome === 'invalid') {
       counts.refused++
       continue

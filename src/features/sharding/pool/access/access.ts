@@ -15,7 +15,7 @@ import type { Send, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { commit } from '../commit/commit.ts'
 import type { PoolContext } from '../context.ts'
-import { yieldingToMigrations } from '../deadlocks.ts'
+import { isConflict, yieldingToMigrations } from '../deadlocks.ts'
 import { databaseError, isConnectionLost, lostError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { StatementFacts } from '../statement-facts.ts'
@@ -133,6 +133,8 @@ export const lastValueError = ({ calls }: StatementFacts): Error =>
     'Use RETURNING or the insertId of the result, or call it in the transaction of that write, for the same shard key',
   )
 
+const conflictRepeatsMax = 10
+
 /** Each stands for one of the readers of `ShardAccess`. */
 type ReadPurpose = 'any server' | 'primary' | 'keys' | 'unique'
 
@@ -165,12 +167,26 @@ export class StatementAccess implements ShardAccess {
     return [...(this.session.transaction?.progress.keys.values() ?? [])].map(({ key }) => key)
   }
 
-  /** Runs the statement. One outside a transaction that has yielded to a schema change runs again. */
   run(statement: () => Promise<SqlResult>): Promise<SqlResult> {
     if (!this.isAutocommit) return yieldingToMigrations(this.session.transaction, statement())
-    if (!this.#facts.isWrite) return statement()
-    const hasYielded = () => Object(this.#implicit?.failure).code === '40P01'
-    return repeatRead(this.router, () => this.#runAndCommit(statement), hasYielded)
+    return this.#facts.isWrite ? this.#runUntilNoConflict(statement) : statement()
+  }
+
+  /**
+   * The mover, a schema change and the pool's own locks cause conflicts that one database would not have. A session with advisory
+   * locks gets the error, because its rival may wait for one of them.
+   */
+  async #runUntilNoConflict(statement: () => Promise<SqlResult>): Promise<SqlResult> {
+    const { node, name } = this.router.set
+    for (let repeats = 0; ; repeats++) {
+      try {
+        return await this.#runAndCommit(statement)
+      } catch (error) {
+        const hasLost = isConflict(error) || isConflict(this.#implicit?.failure)
+        if (!hasLost || this.session.pinned || repeats === conflictRepeatsMax) throw error
+        node.observer.event('shardStatementRepeated', { name, error })
+      }
+    }
   }
 
   async #runAndCommit(statement: () => Promise<SqlResult>): Promise<SqlResult> {

@@ -234,4 +234,34 @@ export function connections(bank: Bank): void {
       for (const name of names) await first.pool.query(bank.write(name, ''))
     },
   )
+
+  const conflicts = isPostgres
+    ? ['40P01', '40001'].map((code) => [code, `DO $$ BEGIN RAISE SQLSTATE '${code}'; END $$`])
+    : Object.entries({ ER_LOCK_DEADLOCK: 1213, ER_CHECKREAD: 1020 }).map(([code, errno]) => [
+        code,
+        `SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = ${errno}`,
+      ])
+  it.each(conflicts)(
+    'repeats a write that fails with %s, unless its session keeps locks',
+    async (code, fail) => {
+      const { wires, atomic, events } = bank.first
+      const ids = [bank.accountsIn.a[0], bank.accountsIn.b[0]]
+      const write = `UPDATE accounts SET note = CONCAT(note, '+') WHERE id IN (${ids})`
+      const failing = (times: number) => async () => {
+        let left = times
+        wires.hook = ({ database, text, send, sendInstead }) =>
+          database === 'b' && /^UPDATE accounts/.test(text) && left-- > 0
+            ? sendInstead(fail)
+            : send()
+      }
+      await atomic.query(`UPDATE accounts SET note = '' WHERE id IN (${ids})`)
+      expect((await ends(atomic, failing(2), write)).at(-1)).toBe('ok')
+      expect(events.filter(({ event }) => event === 'shardStatementRepeated')).toHaveLength(2)
+      expect((await ends(atomic, failing(Number.POSITIVE_INFINITY), write)).at(-1)).toBe(code)
+      expect((await ends(atomic, failing(1), 'BEGIN', write, 'ROLLBACK')).at(-2)).toBe(code)
+      expect((await ends(atomic, failing(1), lock, write, unlock)).at(-2)).toBe(code)
+      expect(await bank.showing('+', true)).toBe('ab')
+      await bank.expectClean(bank.first)
+    },
+  )
 }
