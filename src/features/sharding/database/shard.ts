@@ -288,12 +288,22 @@ export function shardError(shard: string, cause: unknown): Error {
     : new UnavailableError(`shard "${shard}" is unavailable: ${message || code}`, options)
 }
 
+/** MySQL's error number. */
+export const lockWaitTimeout = 1205
+
+/** Whether the transaction was rolled back for the sake of another. 1020 is that of MariaDB's `innodb_snapshot_isolation`. */
+export function isConflict(error: unknown): boolean {
+  const { code, errno } = Object(error)
+  return code === '40P01' || code === '40001' || errno === 1213 || errno === 1020
+}
+
 /** Returns whether the statement lost a conflict with another transaction, or timed out waiting for it. */
 export function isContention(cause: unknown): boolean {
   const { code = '', errno = 0, message = '' } = (cause ?? {}) as ClientError
   return (
-    ['40001', '40P01', '57014'].includes(code) ||
-    [1020, 1213, 1969, 3024].includes(errno) ||
+    isConflict(cause) ||
+    code === '57014' ||
+    [1969, 3024].includes(errno) ||
     message.includes('database is locked')
   )
 }

@@ -2,13 +2,13 @@
  * MariaDB does not detect a deadlock between `ALTER TABLE` and a transaction that has checked a foreign key against that table and
  * then reads it. Both wait for `innodb_lock_wait_timeout`, by default 50 s, as do all later queries of the table.
  */
+import { lockWaitTimeout } from '../database/shard.ts'
 import type { ShardSet } from '../map/shard-map.ts'
 import { ask, type ConnectedShard } from './connections.ts'
 import { useSettings } from './settings.ts'
 
 /** They are few, because a statement can have rebuilt its table before it waits. */
 const shortWaitsSeconds = [2, 2, 2, 4]
-const lockWaitTimeout = 1205
 const ownWaitSql = `SELECT LEAST(@@innodb_lock_wait_timeout, @@lock_wait_timeout) AS seconds
   FROM DUAL WHERE VERSION() LIKE '%MariaDB%'`
 

@@ -2,7 +2,7 @@
  * A transaction of the pool has several connections, so it can be part of a deadlock that no database sees.
  */
 import { sleep } from '../../../core/runtime/sleep.ts'
-import type { Shard } from '../database/shard.ts'
+import { lockWaitTimeout, type Shard } from '../database/shard.ts'
 import type { Router } from '../map/router.ts'
 import { type Settings, withSettings } from '../sql/pool/settings.ts'
 import { connect } from './context.ts'
@@ -12,13 +12,6 @@ import type { PoolTransaction } from './transaction.ts'
 
 /** As Postgres's `deadlock_timeout`. */
 const checkMs = 1_000
-const lockWaitTimeout = 1205
-
-/** Whether the transaction was rolled back for the sake of another. 1020 is that of MariaDB's `innodb_snapshot_isolation`. */
-export function isConflict(error: unknown): boolean {
-  const { code, errno } = Object(error)
-  return code === '40P01' || code === '40001' || errno === 1213 || errno === 1020
-}
 
 const schemaChangeError = ({ context }: PoolTransaction): Error =>
   databaseError(

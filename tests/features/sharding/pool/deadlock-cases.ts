@@ -1,4 +1,5 @@
 /** Waits that span several connections of one transaction. */
+import { setTimeout } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { readLeaseMs } from '../../../../src/features/sharding/database/ownership.ts'
 import { urgentSessions } from '../../../../src/features/sharding/database/shard.ts'
@@ -7,13 +8,11 @@ import { names, rename } from './transaction-cases.ts'
 
 /** InnoDB refreshes this table only if it has not been read for 100 ms. */
 const untilLockWait = (pool, verb: string) =>
-  vi.waitUntil(
-    async () => {
-      const text = `SELECT 1 FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT' AND trx_query LIKE '${verb}%'`
-      return (await rowsOf(pool, text)).length > 0
-    },
-    { timeout: 100_000, interval: 200 },
-  )
+  vi.waitUntil(async () => {
+    await setTimeout(200)
+    const text = `SELECT 1 FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT' AND trx_query LIKE '${verb}%'`
+    return (await rowsOf(pool, text)).length > 0
+  }, 100_000)
 
 export function deadlockCases(fixture: PoolFixture): void {
   const isPostgres = fixture.engine === 'postgres'
@@ -53,24 +52,57 @@ export function deadlockCases(fixture: PoolFixture): void {
     })
   })
 
-  it.runIf(!isPostgres)('repeats a write outside a transaction that loses a deadlock', async () => {
-    const { pool, twin, real, usersIn } = fixture
+  /** Runs a write outside a transaction, which loses a deadlock after its first row. */
+  async function loseDeadlock(rivalsFirst = 'SELECT 1') {
+    const { pool, real, usersIn } = fixture
     const [user] = usersIn.a
     const lock = (at) =>
       `SELECT 1 FROM order_items_0 WHERE order_id = ${user}2 AND id = ${user}2${at} FOR UPDATE`
     const write = `UPDATE order_items SET quantity = quantity + 1 WHERE user_id = ${user} AND id IN (${user}21, ${user}22)`
+    let written: Promise<unknown> | undefined
     await fixture.withConnection(real.a, async (rival) => {
       await rival.query('BEGIN')
+      await rival.query(rivalsFirst)
       // The transaction that has written less is the victim.
       await rival.query(`INSERT INTO notes VALUES ${range(100, 1_000).map((id) => `(${id}, '')`)}`)
       await rival.query(lock(2))
-      const written = fixture.run(pool, write)
+      written = fixture.run(pool, write).catch((error) => error)
       await untilLockWait(real.a, 'UPDATE')
       await rival.query(lock(1))
       await rival.query('ROLLBACK')
-      expect(await written).toEqual(await fixture.run(twin, write))
     })
+    return { write, result: await written }
+  }
+
+  it.runIf(!isPostgres)('repeats a write outside a transaction that loses a deadlock', async () => {
+    const { write, result } = await loseDeadlock()
+    expect(result).toEqual(await fixture.run(fixture.twin, write))
     await fixture.expectSameTables()
+  })
+
+  async function createMyisamLog() {
+    const { a } = fixture.real
+    await a.query('CREATE TABLE item_log (id serial PRIMARY KEY, item bigint) ENGINE = MyISAM')
+    onTestFinished(() => a.query('DROP TABLE item_log'))
+  }
+
+  it.runIf(!isPostgres)('repeats no write beside a table without transactions', async () => {
+    await createMyisamLog()
+    expect((await loseDeadlock()).result).toMatchObject({ code: 'ER_LOCK_DEADLOCK' })
+    await fixture.expectSameTables()
+  })
+
+  // MySQL refuses such a trigger's write under `enforce_gtid_consistency`.
+  it.runIf(fixture.engine === 'mariadb')('repeats no write of a trigger to MyISAM', async () => {
+    const { a } = fixture.real
+    await createMyisamLog()
+    await a.query(
+      'CREATE TRIGGER log_item AFTER UPDATE ON order_items_0 FOR EACH ROW INSERT INTO item_log (item) VALUES (NEW.id)',
+    )
+    onTestFinished(() => a.query('DROP TRIGGER log_item'))
+    // InnoDB spares a transaction that alone has written to such a table.
+    await loseDeadlock('INSERT INTO item_log (item) VALUES (0)')
+    expect(await rowsOf(a, 'SELECT id FROM item_log WHERE item > 0')).toHaveLength(1)
   })
 
   it.runIf(fixture.engine === 'mariadb')(

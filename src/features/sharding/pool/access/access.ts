@@ -3,7 +3,7 @@
  */
 
 import { ClosedError } from '../../../../core/errors/errors.ts'
-import type { Shard } from '../../database/shard.ts'
+import { isConflict, type Shard } from '../../database/shard.ts'
 import { guardSettings } from '../../guard/settings.ts'
 import type { Router } from '../../map/router.ts'
 import type { CanonicalKey } from '../../map/shard-key.ts'
@@ -15,9 +15,10 @@ import type { Send, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { commit } from '../commit/commit.ts'
 import type { PoolContext } from '../context.ts'
-import { isConflict, yieldingToMigrations } from '../deadlocks.ts'
+import { yieldingToMigrations } from '../deadlocks.ts'
 import { databaseError, isConnectionLost, lostError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
+import { rollsBackWhole } from '../rollback-check.ts'
 import type { StatementFacts } from '../statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from '../transaction.ts'
 import type { ReadShards, ShardAccess, WriteTarget } from '../types.ts'
@@ -184,6 +185,7 @@ export class StatementAccess implements ShardAccess {
       } catch (error) {
         const hasLost = isConflict(error) || isConflict(this.#implicit?.failure)
         if (!hasLost || this.session.pinned || repeats === conflictRepeatsMax) throw error
+        if (repeats === 0 && !(await rollsBackWhole(this.session.context))) throw error
         node.observer.event('shardStatementRepeated', { name, error })
       }
     }
