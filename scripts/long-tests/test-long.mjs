@@ -5,6 +5,8 @@
  *   --plan          lists the steps with their committed times, and runs nothing
  *   --summary       prints the results so far, and runs nothing
  *   --write-times   copies the measured times to `times.json`, and runs nothing
+ *   --export FILE   writes the results that count to one file, without their logs, and runs nothing
+ *   --import FILE   first adds the results of such a file
  *   --rerun-failed  also runs the steps that failed
  *   --shard 1/4     runs one of four shares of the steps
  *   --all-engines   also runs the rarer engines whose code has not changed since the previous release
@@ -30,6 +32,8 @@ const { values: options, positionals: words } = parseArgs({
     plan: flag,
     summary: flag,
     'write-times': flag,
+    export: { type: 'string' },
+    import: { type: 'string' },
     'rerun-failed': flag,
     shard: { type: 'string', default: '1/1' },
     'all-engines': flag,
@@ -49,6 +53,7 @@ const project = await readProject({
 })
 const { engines, usable, release } = project
 const record = openRecord(root, 'test-long', project)
+if (options.import) record.merge(readJson(options.import))
 const times = readJson(timesPath)
 const gate = gateParts(project, readJson(seedsPath), soakMinutes)
 const parts = longestFirst(shardOf(select(gate, words), options.shard, times), times)
@@ -63,11 +68,20 @@ function printScope() {
   console.log(`Results and logs: ${record.folder}\n`)
 }
 
+function writeJson(path, value) {
+  const formatter = ['--no-install', 'biome', 'format', '--stdin-file-path=data.json']
+  const input = JSON.stringify(value)
+  writeFileSync(path, execFileSync('npx', formatter, { cwd: root, input, maxBuffer: Infinity }))
+}
+
 if (options['write-times']) {
   const updated = updatedTimes(times, gate, record.attempts)
-  writeFileSync(timesPath, JSON.stringify(updated))
-  execFileSync('npx', ['--no-install', 'biome', 'format', '--write', timesPath], { cwd: root })
+  writeJson(timesPath, updated)
   console.log(`${timesPath} has the times of ${Object.keys(updated).length} steps`)
+} else if (options.export) {
+  const attempts = parts.flatMap(({ steps }) => steps.flatMap(record.attemptsOf))
+  writeJson(options.export, attempts)
+  console.log(`${options.export} has ${attempts.length} results`)
 } else if (options.plan) {
   printScope()
   console.log(describePlan(record, parts, times, engines))

@@ -80,6 +80,21 @@ it('keeps a failure until it is rerun, and reports it afterwards too', async () 
   expect(started().sort()).toEqual(['a', 'a', 'b', 'c'])
 })
 
+it('continues from the results of another machine, for the same inputs only', async () => {
+  const steps = [shell('a'), shell('b', 'test -e out/repaired'), shell('c')]
+  await invoke(steps)
+  write('out/repaired', '')
+  const { attempts, folder } = (await invoke(steps, { rerunFailed: true })).record
+  rmSync(folder, { recursive: true })
+  const record = openRecord(checkout, 'gate')
+  record.merge(attempts.toReversed())
+  record.merge(attempts)
+  expect(record.attempts).toEqual(attempts)
+  const { text } = await invoke(steps.with(2, { ...steps[2], environment: { SEED: '2' } }))
+  expect(text).toContain('PASSED (steps that needed a rerun: 1)')
+  expect(started()).toEqual(['a', 'b', 'c', 'b', 'c'])
+})
+
 it.each(['source', 'untracked'])('reruns only the steps that read the file %s', async (name) => {
   const steps = [shell('a'), { ...shell('b'), isInput: (path) => path !== name }]
   await invoke(steps)

@@ -15,6 +15,8 @@ export function outcomeOf(attempt) {
   return attempt.passed > 0 ? 'ok' : 'skipped'
 }
 
+const byStart = (one, other) => one.startedAtMs - other.startedAtMs
+
 /** `usable` are the engines that can run now. A pass without one of them no longer counts. */
 export function openRecord(checkout, name, { tree = readTree(checkout), usable = [] } = {}) {
   const folder = join(checkout, 'out', name)
@@ -22,7 +24,7 @@ export function openRecord(checkout, name, { tree = readTree(checkout), usable =
   const attempts = readdirSync(folder)
     .filter((file) => file.endsWith('.json'))
     .map((file) => JSON.parse(readFileSync(join(folder, file), 'utf8')))
-    .sort((one, other) => one.startedAtMs - other.startedAtMs)
+    .sort(byStart)
   // Such a variable can narrow a test, or point it at another build.
   const inherited = Object.entries(process.env)
     .filter(([key]) => key.startsWith('HOLDFAST_'))
@@ -40,6 +42,13 @@ export function openRecord(checkout, name, { tree = readTree(checkout), usable =
   }
   const counts = ({ failed, omitted }) => failed > 0 || !omitted.some((one) => usable.includes(one))
 
+  function store(attempt) {
+    attempts.push(attempt)
+    const path = join(folder, `${attempt.log}.json`)
+    writeFileSync(`${path}.new`, JSON.stringify(attempt, undefined, 1), { flush: true })
+    renameSync(`${path}.new`, path)
+  }
+
   return {
     folder,
     attempts,
@@ -49,11 +58,11 @@ export function openRecord(checkout, name, { tree = readTree(checkout), usable =
       const now = readTree(checkout)
       return steps.every((step) => keyIn(now, step) === keyOf(step))
     },
-    add(step, attempt) {
-      attempts.push({ ...attempt, key: keyOf(step) })
-      const path = join(folder, `${attempt.log}.json`)
-      writeFileSync(`${path}.new`, JSON.stringify(attempts.at(-1), undefined, 1), { flush: true })
-      renameSync(`${path}.new`, path)
+    add: (step, attempt) => store({ ...attempt, key: keyOf(step) }),
+    /** Adds the attempts of another record. They keep their keys, so they count only for the same inputs. */
+    merge(others) {
+      for (const other of others) if (!attempts.some(({ log }) => log === other.log)) store(other)
+      attempts.sort(byStart)
     },
   }
 }
