@@ -20,6 +20,8 @@ async function openPool() {
     tables: { items: 'user_id', orders: 'user_id', accounts: 'user_id' },
     broadcast: ['countries'],
     rowsMax: 100_000,
+    // A copy takes the whole broadcast in one statement, which needs over 30 s on a slow and busy machine.
+    timeoutMs: 600_000,
     defaultDatabase: 'a',
   })
   await node.start()
