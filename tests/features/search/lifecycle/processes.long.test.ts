@@ -50,8 +50,14 @@ const source = pool && {
 }
 const index = data.searchIndex(node, 'products', { ...definition, ...source })
 await node.start()
+// OpenSearch lists a new index before its shards have started, and fails a read of it until then.
+const run = ([call, ...given]) =>
+  index[call](...given).catch((error) => {
+    if (!/503.*all shards failed/.test(error.message)) throw error
+    return new Promise((resolve) => setTimeout(resolve, 200)).then(() => run([call, ...given]))
+  })
 for await (const line of createInterface(process.stdin))
-  console.log(JSON.stringify(await Promise.all(JSON.parse(line).map(([call, ...given]) => index[call](...given)))))`
+  console.log(JSON.stringify(await Promise.all(JSON.parse(line).map(run))))`
 
 function startProcess(settings) {
   const given = JSON.stringify({ build: root, ...settings })
