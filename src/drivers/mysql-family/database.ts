@@ -11,6 +11,7 @@ import { InvalidArgumentError, UnavailableError } from '../../core/errors/errors
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
 import type { Database, DatabaseSession } from '../../core/ports/transaction.ts'
 import { topicSubscribers } from '../../core/runtime/notifier.ts'
+import { readsCatalog, readWholeCatalog } from '../../core/runtime/text/catalog-reads.ts'
 import { locksOwnRows, withoutSnapshotCheck } from '../../core/runtime/text/snapshot-check.ts'
 import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import type { CheckedConnections } from './server/checked-connections.ts'
@@ -29,9 +30,10 @@ export function mysqlDatabase(connections: CheckedConnections): DatabaseStore {
       const isAtomic = /^\s*(select|insert|update|delete|replace)\b/i.test(text)
       const [result] = await connections.use({ withinMs, isAtomic }, (connection) => {
         const run = (sql: string) => connection.query({ sql, values, ...rowOptions(connection) })
-        return locksOwnRows(text)
-          ? withoutSnapshotCheck(text, { run, set: (sql) => queryRows(connection, sql) })
-          : run(text)
+        const ask = (sql: string) => queryRows(connection, sql)
+        const send = () =>
+          locksOwnRows(text) ? withoutSnapshotCheck(text, { run, set: ask }) : run(text)
+        return readsCatalog(text) ? readWholeCatalog(send, ask) : send()
       })
       if (Array.isArray(result)) return { rows: result, changed: 0 }
       const { affectedRows, insertId } = result as { affectedRows: number; insertId?: number }

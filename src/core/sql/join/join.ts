@@ -18,6 +18,7 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import { readsCatalog, readWholeCatalog } from '../../runtime/text/catalog-reads.ts'
 import { locksOwnRows, withoutSnapshotCheck } from '../../runtime/text/snapshot-check.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import type { AsyncRunner, StatementRunner } from './runner.ts'
@@ -85,8 +86,12 @@ function runStatement(
   statement: PartStatement,
   tx: Transaction | undefined,
 ): Promise<PartAnswer> {
-  if (runner.dialect !== 'mysql' || !(statement.readsLatest ?? locksOwnRows(statement.text)))
-    return runner.run(statement)
+  if (runner.dialect !== 'mysql') return runner.run(statement)
+  if (readsCatalog(statement.text)) {
+    const ask = async (text: string) => (await runner.run({ text, values: [] })).rows
+    return readWholeCatalog(() => runner.run(statement), ask)
+  }
+  if (!(statement.readsLatest ?? locksOwnRows(statement.text))) return runner.run(statement)
   return withoutSnapshotCheck(statement.text, {
     // A new runner checks again that the transaction is open.
     run: async (text, isRepeat) =>

@@ -2,6 +2,7 @@
  * The part of mysql2 that the driver uses.
  */
 import type { PartValue } from '../../../core/ports/transaction.ts'
+import { readsCatalog, readWholeCatalog } from '../../../core/runtime/text/catalog-reads.ts'
 
 /** The part of a pool of mysql2 that is used here. */
 export interface Mysql2Pool {
@@ -87,6 +88,9 @@ export async function queryRows(
   sql: string,
   values: (string | number | null)[] = [],
 ): Promise<Rows> {
-  const [result] = await connection.query({ sql, values, ...rowOptions(connection) })
+  const run = () => connection.query({ sql, values, ...rowOptions(connection) })
+  const [result] = await (readsCatalog(sql)
+    ? readWholeCatalog(run, (text) => queryRows(connection, text))
+    : run())
   return Array.isArray(result) ? result : []
 }

@@ -2,6 +2,7 @@
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import type { SqlValue } from '../../../core/runtime/sql.ts'
 import { runSync, type SyncSqlite } from '../../../core/runtime/sqlite/sqlite.ts'
+import { readsCatalog, readWholeCatalog } from '../../../core/runtime/text/catalog-reads.ts'
 import { withoutSnapshotCheck } from '../../../core/runtime/text/snapshot-check.ts'
 import { keySeparator } from '../map/shard-key.ts'
 import {
@@ -158,9 +159,9 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
       const client = tx as Mysql2Client
       const run = (text: string) =>
         sendAs(client, caller, { sql: text, values, rowsAsArray: false })
-      const [result] = await (readsLatest
-        ? withoutSnapshotCheck(sql, { run, set: (text) => client.query({ sql: text }) })
-        : run(sql))
+      const ask = async (text: string) => (await client.query({ sql: text }))[0]
+      const send = () => (readsLatest ? withoutSnapshotCheck(sql, { run, set: ask }) : run(sql))
+      const [result] = await (readsCatalog(sql) ? readWholeCatalog(send, ask) : send())
       if (Array.isArray(result)) return { rows: result, changed: 0 }
       return { rows: [], changed: (result as { affectedRows: number }).affectedRows }
     },

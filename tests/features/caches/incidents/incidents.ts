@@ -20,7 +20,8 @@ const nowMs = () => Number(process.hrtime.bigint()) / 1e6
 function startReader(settings, onSweep) {
   const program = new URL('reader.live-child.mjs', import.meta.url)
   const child = fork(program, [JSON.stringify({ ...settings, ids })], { execArgv: [] })
-  const reader = { child, started: once(child, 'message'), last: undefined }
+  const exited = once(child, 'exit').then(([code]) => expect.fail(`a reader exited with ${code}`))
+  const reader = { child, started: Promise.race([once(child, 'message'), exited]), last: undefined }
   child.on('message', (sweep) => {
     reader.last = sweep
     onSweep(sweep)

@@ -4,6 +4,7 @@
  * be replaced. A partition counts as a view of its table.
  */
 
+import { readsCatalog } from '../../../../core/runtime/text/catalog-reads.ts'
 import { readObjects } from '../../check/catalog/catalog.ts'
 import type { Body } from '../../check/code/body.ts'
 import type { Target } from '../../check/code/walk.ts'
@@ -55,7 +56,7 @@ async function readDefinitions(
     const partitions = partitionsSql([...tables.keys(), ...broadcast].map(literal).join())
     text += ` UNION ALL SELECT root::text FROM (${partitions}) AS partitions WHERE relname = ${literal(name)}`
   }
-  const request = { text, values: [] }
+  const request = { text, values: [], readsCatalog: true }
   const result = await (plan.unsharded
     ? access.unsharded(request, false)
     : queryPrimaries(access, 'any', () => request))
@@ -198,7 +199,8 @@ export async function readSchemaGraph(
   const steps = readObjects(set, schema.isPostgres ? 'postgres' : 'mysql')
   let step = steps.next()
   while (!step.done) {
-    const result = await send({ text: step.value.text, values: [] })
+    const { text } = step.value
+    const result = await send({ text, values: [], readsCatalog: readsCatalog(text) })
     step = steps.next({ rows: access.client.rowsOf(result) as Row[], changed: 0 })
   }
   return schemaGraph(step.value, set)

@@ -51,7 +51,11 @@ async function readView(
     return text ? { query: queryOf(text), obstacle: obstacle ?? undefined } : undefined
   }
   if (qualifier && !schema.catalog.schemas.has(qualifier.name)) return undefined
-  const result = await send({ text: mysqlViewSql, values: [name.name, name.name] })
+  const result = await send({
+    text: mysqlViewSql,
+    values: [name.name, name.name],
+    readsCatalog: true,
+  })
   const [head = [], ...rest] = textRows(access, result)
   const [, text, database] = head
   if (!text || !database) return undefined

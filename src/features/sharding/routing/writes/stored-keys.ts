@@ -59,6 +59,7 @@ export async function requireNoAutoIncrement(
     text: `SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = ? AND column_name = ?
         AND extra LIKE '%auto_increment%' AND @@sql_mode NOT LIKE '%NO_AUTO_VALUE_ON_ZERO%'`,
     values: [shards?.names[0] ?? table, column.name],
+    readsCatalog: true,
   }))
   if (access.client.rowsOf(found).length > 0)
     throw changedRefusal(table, column.name, 0n, 'Set a globally unique id in the application')

@@ -2,6 +2,7 @@
  * Sends requests through pg and mysql2, and builds results in their formats.
  */
 import { processWide } from '../../../../core/runtime/modules/process-wide.ts'
+import { readWholeCatalog } from '../../../../core/runtime/text/catalog-reads.ts'
 import { nameCustomTypes } from './custom-types.ts'
 import { limitPrepared } from './mysql-statements.ts'
 import { withoutTrace } from './mysql-trace.ts'
@@ -118,6 +119,12 @@ async function sendUpsert(connection: unknown, request: SqlRequest): Promise<Sql
 const mysql: SqlClient = {
   send(connection, request) {
     const { text, values, options, isPrepared } = request
+    if (request.readsCatalog) {
+      return readWholeCatalog(
+        () => mysql.send(connection, { ...request, readsCatalog: false }),
+        (text) => mysql.send(connection, { text, values: [] }).then(mysql.rowsOf),
+      )
+    }
     if (isPrepared && options?.foundRows === false && upsertEnd.test(text))
       return sendUpsert(connection, request)
     const method = isPrepared ? 'execute' : 'query'

@@ -13,6 +13,8 @@ export interface SqlRequest {
   readonly isPrepared?: boolean | undefined
   /** MySQL: the caller's connection does not allow several statements in one text. */
   readonly isSingle?: boolean | undefined
+  /** MySQL: it is Holdfast's own query of `information_schema`. */
+  readonly readsCatalog?: boolean | undefined
 }
 
 /** As the client gives it: a `Result` of pg, or `[rows or header, fields]` of mysql2. */
