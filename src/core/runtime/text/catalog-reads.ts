@@ -6,14 +6,14 @@
 import { StoreBusyError } from '../../errors/errors.ts'
 
 const query = /^[\s(]*select\b/i
-const definitions = /\binformation_schema\.(?!processlist|innodb_)/i
+const definitions = /\binformation_schema\.(?!processlist|routines|innodb_)/i
 
 /** `ER_WARN_I_S_SKIPPED_TABLE`. */
 const skippedTable = 1684
 const pauseSeconds = 0.025
 const attemptsMax = 400
 
-/** Whether the statement is a query of MySQL or MariaDB that reads definitions from the catalog. */
+/** Whether the statement is a query of MySQL or MariaDB that reads definitions of tables or views. */
 export const readsCatalog = (text: string): boolean => query.test(text) && definitions.test(text)
 
 /**

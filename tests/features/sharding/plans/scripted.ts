@@ -73,6 +73,8 @@ export async function openScripted(
   function connect(database: string, note = log) {
     let interrupt: (error: Error) => void
     async function answer(text: string, values, suffix = '') {
+      // Part of reading the catalog, which has its own test on a server.
+      if (text.includes('@@warning_count')) return { rows: [] }
       const sql = text.includes(' AS fact') ? 'the catalog' : text
       note(statementLine(database, sql, values) + suffix)
       const reply = replyTo(database, text)

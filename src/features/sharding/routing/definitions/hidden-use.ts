@@ -56,7 +56,7 @@ async function readDefinitions(
     const partitions = partitionsSql([...tables.keys(), ...broadcast].map(literal).join())
     text += ` UNION ALL SELECT root::text FROM (${partitions}) AS partitions WHERE relname = ${literal(name)}`
   }
-  const request = { text, values: [], readsCatalog: true }
+  const request = { text, values: [], readsCatalog: readsCatalog(text) }
   const result = await (plan.unsharded
     ? access.unsharded(request, false)
     : queryPrimaries(access, 'any', () => request))
