@@ -206,11 +206,12 @@ export function* readRecorded(
   // One round trip reads the events and three facts. `is_known`: the catalog is still the cached one. `too_large`: the index of
   // a table that has grown beyond `rowsMax`, or -1. `inserted_keys`: not 0 if triggers have inserted sharded rows, whose keys
   // must be checked. The left join gives a row with the facts even without events.
-  const rows = yield* query(`${prelude}SELECT ${eventColumns}, facts.* FROM (
+  const text = `${prelude}SELECT ${eventColumns}, facts.* FROM (
       SELECT CASE WHEN ${fingerprintSql(source, recorder.tables)} = ${textLiteral(dialect, recorder.fingerprint)} THEN 1 ELSE 0 END AS is_known,
         CASE WHEN 1 = 0 THEN -1 ${sizes.join(' ')} ELSE -1 END AS too_large,
         ${set.guard === false ? 0 : lengths.join(' + ')} AS inserted_keys LIMIT 1
-    ) facts LEFT JOIN ${log} ON ${isOwn} ORDER BY id`)
+    ) facts LEFT JOIN ${log} ON ${isOwn} ORDER BY id`
+  const { rows } = yield { text, values: [], allowsPartialCatalog: true }
   const [facts = {}] = rows
   const tooLarge = tables[Number(facts.too_large)]
   if (tooLarge !== undefined) throw tooManyRowsError(tooLarge, set.rowsMax)

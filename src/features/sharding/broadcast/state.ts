@@ -44,7 +44,7 @@ function* selectState(
 ): Steps<{ state: StoredState; row: Row } | undefined> {
   const from = shard.sql('FROM holdfast_shard WHERE scope = ?', scopeOf(shard))
   const text = `SELECT ${['version', 'name', 'scanned', ...columns]} ${from.text}${shard.dialect.name === 'sqlite' ? '' : lock}`
-  const [row] = (yield { text, values: from.values, readsLatest: lock !== '' }).rows
+  const [row] = (yield { ...from, text, readsLatest: lock !== '', allowsPartialCatalog: true }).rows
   if (row === undefined) return undefined
   const lists: Omit<StoredState, 'version' | 'source'> = JSON.parse(String(row.scanned))
   const head = { version: Number(row.version), source: String(row.name) }

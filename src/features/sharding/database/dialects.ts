@@ -28,6 +28,8 @@ export interface Statement {
   readonly caller?: Caller
   /** On MariaDB, it may lock rows that are newer than the snapshot of a user's transaction. */
   readonly readsLatest?: boolean
+  /** Saves a round trip for a fingerprint of the catalog, which merely differs if MariaDB omits a table. */
+  readonly allowsPartialCatalog?: boolean
 }
 
 export interface QueryResult {
@@ -143,7 +145,10 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
     keyText: (columns) =>
       `CONVERT(CONCAT_WS('${keySeparator}', ${columns}) USING utf8mb4) COLLATE utf8mb4_bin`,
     insertMissing: (into) => `INSERT IGNORE INTO ${into}`,
-    async run(tx, { text: sql, values, literals, merge, caller = {}, readsLatest }) {
+    async run(
+      tx,
+      { text: sql, values, literals, merge, caller = {}, readsLatest, allowsPartialCatalog },
+    ) {
       if (merge !== undefined) {
         const { rows, ...rest } = await queryMergeRows(
           tx as Mysql2Client,
@@ -161,7 +166,9 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
         sendAs(client, caller, { sql: text, values, rowsAsArray: false })
       const ask = async (text: string) => (await client.query({ sql: text }))[0]
       const send = () => (readsLatest ? withoutSnapshotCheck(sql, { run, set: ask }) : run(sql))
-      const [result] = await (readsCatalog(sql) ? readWholeCatalog(send, ask) : send())
+      const [result] = await (!allowsPartialCatalog && readsCatalog(sql)
+        ? readWholeCatalog(send, ask)
+        : send())
       if (Array.isArray(result)) return { rows: result, changed: 0 }
       return { rows: [], changed: (result as { affectedRows: number }).affectedRows }
     },
